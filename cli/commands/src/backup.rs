@@ -3,17 +3,17 @@
 
 use std::process::ExitCode;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use clap::Subcommand;
+use dnc_client::Client;
 use dnc_proto::v1::{
     Backup, BackupList, BackupProgress, BackupResult, CreateBackupRequest, ListBackupsRequest, RestoreBackupRequest,
     VerifyBackupRequest,
 };
 use indicatif::{ProgressBar, ProgressStyle};
 
-use super::{connect, sanitize, user_error};
-use crate::args::{ClientArgs, OutputFormat};
-use crate::output;
+use crate::args::ClientArgs;
+use crate::{call_and_print, call_and_print_list, output, sanitize};
 
 #[derive(Subcommand)]
 pub enum Command {
@@ -130,44 +130,18 @@ pub struct LocationArg {
 
 pub fn run(command: Command) -> crate::CommandFuture {
     Box::pin(async move {
-        let bar = BackupProgressBar::default();
         match command {
-            Command::Create { location: LocationArg { place: location }, client_args } => {
-                let result = connect(&client_args)?
-                    .create_backup(CreateBackupRequest { place: location }, |progress| bar.update(&progress))
-                    .await;
-                bar.finish();
-                print_result(
-                    &result.map_err(user_error).context("failed to create the backup")?,
-                    "complete",
-                    client_args.output,
-                )?;
+            Command::Create { location, client_args } => {
+                create(CreateBackupRequest { place: location.place }, &client_args).await
             }
-            Command::List { location: LocationArg { place: location }, client_args } => {
-                let response = connect(&client_args)?.list_backups(ListBackupsRequest { place: location }).await;
-                let response = response.map_err(user_error).context("failed to list the backups")?;
-                match client_args.output {
-                    OutputFormat::Json | OutputFormat::Jsonl => {
-                        output::list(client_args.output, &response, &response.backups)?
-                    }
-                    OutputFormat::Text => print_table(&response)?,
-                }
+            Command::List { location, client_args } => {
+                list(ListBackupsRequest { place: location.place }, &client_args).await
             }
-            Command::Verify { location: LocationArg { place: location }, name, client_args } => {
-                let request = VerifyBackupRequest { place: location, name };
-                let result = connect(&client_args)?.verify_backup(request, |progress| bar.update(&progress)).await;
-                bar.finish();
-                let result = result.map_err(user_error).context("failed to verify the backup")?;
-                let is_encrypted = result.backup.as_ref().is_some_and(|backup| !backup.encrypted_with.is_empty());
-                let status = match result.decrypted {
-                    true => "intact, and was decrypted",
-                    false if is_encrypted => "unchanged, but was NOT decrypted",
-                    false => "intact",
-                };
-                print_result(&result, status, client_args.output)?;
+            Command::Verify { location, name, client_args } => {
+                verify(VerifyBackupRequest { place: location.place, name }, &client_args).await
             }
             Command::Restore {
-                location: LocationArg { place: location },
+                location,
                 name,
                 latest,
                 until,
@@ -179,107 +153,127 @@ pub fn run(command: Command) -> crate::CommandFuture {
                 confirm,
                 client_args,
             } => {
-                let [name, until, cluster_id] = [name, until, cluster].map(Option::unwrap_or_default);
                 let request = RestoreBackupRequest {
-                    place: location,
-                    name,
+                    place: location.place,
+                    name: name.unwrap_or_default(),
                     confirm,
                     latest,
-                    until,
-                    cluster_id,
+                    until: until.unwrap_or_default(),
+                    cluster_id: cluster.unwrap_or_default(),
                     replaces,
                     copy,
                     with_keys,
                     enforce_rollouts,
                 };
-                let result = connect(&client_args)?.restore_backup(request, |progress| bar.update(&progress)).await;
-                bar.finish();
-                print_result(
-                    &result.map_err(user_error).context(
-                        "failed to restore the backup (if the restore was interrupted, run the same command again)",
-                    )?,
-                    "restored",
-                    client_args.output,
-                )?;
+                restore(request, &client_args).await
             }
-            Command::StartFresh { client_args } => {
-                let result =
-                    connect(&client_args)?.start_fresh().await.map_err(user_error).context("failed to start fresh")?;
-                match (client_args.output, result.cluster_ids.join(", ")) {
-                    (OutputFormat::Json | OutputFormat::Jsonl, _) => output::json(&result)?,
-                    (OutputFormat::Text, ids) if ids.is_empty() => {
-                        output::line("this cluster awaits no restore; nothing was changed")?
-                    }
-                    (OutputFormat::Text, ids) => output::line(format_args!(
-                        "started fresh: the opt-outs of cluster {ids} do not apply here. If audit.place is that cluster's \
-                     archive, set audit.take_over to its ID, or use another location"
-                    ))?,
-                }
-            }
-            Command::TakeOver { client_args } => {
-                let result =
-                    connect(&client_args)?.take_over().await.map_err(user_error).context("failed to take over")?;
-                let audit = if result.audit_log_open { "the audit log is open" } else { "there is no audit log" };
-                let text = format!(
-                    "this cluster has taken over from cluster {}: {audit}; webhooks resumed: {}; numbers can be CLEAR again \
-                     as of revision {}",
-                    sanitize(&result.cluster_id),
-                    result.resumed_webhooks,
-                    result.revision
-                );
-                print(&result, &text, client_args.output)?;
-            }
-            Command::Reinstate { client_args } => {
-                let result =
-                    connect(&client_args)?.reinstate().await.map_err(user_error).context("failed to lift the mark")?;
-                let text = match sanitize(&result.cluster_ids.join(", ")) {
-                    _ if result.cluster_ids.is_empty() => {
-                        "this cluster is not marked as replaced; nothing was changed".into()
-                    }
-                    ids => format!(
-                        "this cluster serves again. Opt-outs that were added in cluster {ids} do NOT apply here: export \
-                         them there (dnc suppress export), and import them here (dnc suppress import)"
-                    ),
-                };
-                print(&result, &text, client_args.output)?;
-            }
-            Command::ConfirmKey { client_args } => {
-                let result = connect(&client_args)?
-                    .confirm_backup_key()
-                    .await
-                    .map_err(user_error)
-                    .context("failed to confirm the key")?;
-                let text = match sanitize(&result.key) {
-                    key if key.is_empty() => "recorded that backups are not encrypted".into(),
-                    key => format!("recorded that backup key {key} is saved"),
-                };
-                print(&result, &text, client_args.output)?;
-            }
-            Command::Confirm { client_args } => {
-                let result = connect(&client_args)?
-                    .confirm_restore()
-                    .await
-                    .map_err(user_error)
-                    .context("failed to confirm the restore")?;
-                print(
-                    &result,
-                    &format!("numbers can be CLEAR again as of revision {}", result.revision),
-                    client_args.output,
-                )?;
-            }
-        }
+            Command::StartFresh { client_args } => start_fresh(&client_args).await,
+            Command::TakeOver { client_args } => take_over(&client_args).await,
+            Command::Reinstate { client_args } => reinstate(&client_args).await,
+            Command::ConfirmKey { client_args } => confirm_key(&client_args).await,
+            Command::Confirm { client_args } => confirm_restore(&client_args).await,
+        }?;
         Ok(ExitCode::SUCCESS)
     })
 }
 
-fn print(result: &impl serde::Serialize, text: &str, format: OutputFormat) -> Result<()> {
-    if format == OutputFormat::Text { output::line(text) } else { output::json(result) }
+async fn create(request: CreateBackupRequest, client_args: &ClientArgs) -> Result<()> {
+    let bar = BackupProgressBar::default();
+    let send =
+        async |client: &Client| bar.show_during(client.create_backup(request, |progress| bar.update(&progress))).await;
+    call_and_print(client_args, "failed to create the backup", send, |result| print_result(result, "complete")).await
 }
 
-fn print_result(result: &BackupResult, status: &str, format: OutputFormat) -> Result<()> {
-    if format != OutputFormat::Text {
-        return output::json(result);
-    }
+async fn list(request: ListBackupsRequest, client_args: &ClientArgs) -> Result<()> {
+    let send = async |client: &Client| client.list_backups(request).await;
+    call_and_print_list(client_args, "failed to list the backups", send, |list| &list.backups, print_table).await
+}
+
+async fn verify(request: VerifyBackupRequest, client_args: &ClientArgs) -> Result<()> {
+    let bar = BackupProgressBar::default();
+    let send =
+        async |client: &Client| bar.show_during(client.verify_backup(request, |progress| bar.update(&progress))).await;
+    call_and_print(client_args, "failed to verify the backup", send, |result| {
+        let is_encrypted = result.backup.as_ref().is_some_and(|backup| !backup.encrypted_with.is_empty());
+        let status = match result.decrypted {
+            true => "intact, and was decrypted",
+            false if is_encrypted => "unchanged, but was NOT decrypted",
+            false => "intact",
+        };
+        print_result(result, status)
+    })
+    .await
+}
+
+async fn restore(request: RestoreBackupRequest, client_args: &ClientArgs) -> Result<()> {
+    let bar = BackupProgressBar::default();
+    let send =
+        async |client: &Client| bar.show_during(client.restore_backup(request, |progress| bar.update(&progress))).await;
+    let failure = "failed to restore the backup (if the restore was interrupted, run the same command again)";
+    call_and_print(client_args, failure, send, |result| print_result(result, "restored")).await
+}
+
+async fn start_fresh(client_args: &ClientArgs) -> Result<()> {
+    call_and_print(client_args, "failed to start fresh", Client::start_fresh, |result| {
+        let ids = result.cluster_ids.join(", ");
+        if ids.is_empty() {
+            return output::line("this cluster awaits no restore; nothing was changed");
+        }
+        output::line(format_args!(
+            "started fresh: the opt-outs of cluster {ids} do not apply here. If audit.place is that cluster's \
+             archive, set audit.take_over to its ID, or use another location"
+        ))
+    })
+    .await
+}
+
+async fn take_over(client_args: &ClientArgs) -> Result<()> {
+    call_and_print(client_args, "failed to take over", Client::take_over, |result| {
+        let audit = if result.audit_log_open { "the audit log is open" } else { "there is no audit log" };
+        output::line(format_args!(
+            "this cluster has taken over from cluster {}: {audit}; webhooks resumed: {}; numbers can be CLEAR again \
+             as of revision {}",
+            sanitize(&result.cluster_id),
+            result.resumed_webhooks,
+            result.revision
+        ))
+    })
+    .await
+}
+
+async fn reinstate(client_args: &ClientArgs) -> Result<()> {
+    call_and_print(client_args, "failed to lift the mark", Client::reinstate, |result| {
+        if result.cluster_ids.is_empty() {
+            return output::line("this cluster is not marked as replaced; nothing was changed");
+        }
+        let ids = sanitize(&result.cluster_ids.join(", "));
+        output::line(format_args!(
+            "this cluster serves again. Opt-outs that were added in cluster {ids} do NOT apply here: export \
+             them there (dnc suppress export), and import them here (dnc suppress import)"
+        ))
+    })
+    .await
+}
+
+async fn confirm_key(client_args: &ClientArgs) -> Result<()> {
+    call_and_print(client_args, "failed to confirm the key", Client::confirm_backup_key, |result| {
+        let key = sanitize(&result.key);
+        if key.is_empty() {
+            return output::line("recorded that backups are not encrypted");
+        }
+        output::line(format_args!("recorded that backup key {key} is saved"))
+    })
+    .await
+}
+
+async fn confirm_restore(client_args: &ClientArgs) -> Result<()> {
+    call_and_print(client_args, "failed to confirm the restore", Client::confirm_restore, |result| {
+        output::line(format_args!("numbers can be CLEAR again as of revision {}", result.revision))
+    })
+    .await
+}
+
+fn print_result(result: &BackupResult, status: &str) -> Result<()> {
     let backup = result.backup.clone().unwrap_or_default();
     let rows: Vec<Vec<String>> = backup
         .files
@@ -289,7 +283,7 @@ fn print_result(result: &BackupResult, status: &str, format: OutputFormat) -> Re
             vec![file.name.clone(), output::thousands(file.entries), numbers, output::thousands(file.bytes)]
         })
         .collect();
-    output::table(&["FILE", "ENTRIES", "NUMBERS", "BYTES"], &rows)?;
+    output::table(&["FILE", "ENTRIES", "NUMBERS", "BYTES"], rows)?;
     let Backup { name, revision, began_at: started_at, .. } = &backup;
     let bytes = output::thousands(backup.bytes);
     output::line(format_args!("{name} is {status}: {bytes} bytes, revision {revision}, started at {started_at}"))?;
@@ -370,20 +364,21 @@ fn print_table(BackupList { backups, change_logs }: &BackupList) -> Result<()> {
         let complete = backup.state == "complete";
         let if_complete = |text: String| if complete { text } else { "-".into() };
         vec![
-            sanitize(&backup.name),
-            sanitize(&backup.state),
-            sanitize(&backup.began_at),
+            backup.name.clone(),
+            backup.state.clone(),
+            backup.began_at.clone(),
             if_complete(backup.revision.to_string()),
             if_complete(backup.shards.to_string()),
             if_complete(output::thousands(backup.bytes)),
-            sanitize(&backup.cluster_id),
-            sanitize(&backup.problem),
+            backup.cluster_id.clone(),
+            backup.problem.clone(),
         ]
     };
-    let rows: Vec<_> = backups.iter().map(row).collect();
-    output::table(&["NAME", "STATE", "STARTED", "REVISION", "SHARDS", "BYTES", "CLUSTER", "PROBLEM"], &rows)?;
+    let rows = backups.iter().map(row);
+    output::table(&["NAME", "STATE", "STARTED", "REVISION", "SHARDS", "BYTES", "CLUSTER", "PROBLEM"], rows)?;
     change_logs.iter().try_for_each(|log| {
-        let (cluster, through) = (sanitize(&log.cluster_id), sanitize(&log.complete_through));
+        let cluster = sanitize(&log.cluster_id);
+        let through = sanitize(&log.complete_through);
         output::line(format_args!("the change log of cluster {cluster} was written through {through}"))
     })
 }
@@ -411,6 +406,13 @@ impl BackupProgressBar {
             self.0.set_length(progress.total_bytes);
         }
         self.0.set_position(progress.bytes);
+    }
+
+    /// Awaits `work`, and then removes the bar.
+    async fn show_during<T>(&self, work: impl Future<Output = T>) -> T {
+        let result = work.await;
+        self.finish();
+        result
     }
 
     /// Removes the bar.

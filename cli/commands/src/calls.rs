@@ -16,10 +16,10 @@ use super::encryption::EncryptionArgs;
 use super::report::PeriodArgs;
 use super::suppress::EXIT_PARTIAL;
 use super::upload::{BATCH_RETRY_TIMEOUT, or_default_if_unimplemented};
-use super::{connect, rejects, sanitize, user_error};
 use crate::args::{ClientArgs, OutputFormat};
 use crate::layout::LayoutFlags;
 use crate::output::{self, thousands};
+use crate::{UserContext, connect, rejects, sanitize, user_error};
 
 /// Arguments of `dnc calls`.
 #[derive(clap::Args)]
@@ -123,13 +123,13 @@ impl NotDialedArgs {
         let request =
             v1::ReleaseAttemptRequest { phone_number: self.number, call_id: self.call_id, request_id: String::new() };
         let response = connect(&self.client_args)?.release_attempt(request).await.map_err(user_error)?;
-        match (self.client_args.output, response.released) {
-            (OutputFormat::Text, true) => output::line("the attempt no longer counts"),
-            (OutputFormat::Text, false) => {
+        self.client_args.output.print(&response, |response| {
+            if response.released {
+                output::line("the attempt no longer counts")
+            } else {
                 output::line("this call has no reservation: its ID is unknown, or it was freed or reported as dialed")
             }
-            _ => output::json(&response),
-        }?;
+        })?;
         Ok(ExitCode::from(if response.released { 0 } else { EXIT_PARTIAL }))
     }
 }
@@ -166,8 +166,7 @@ impl CallDestination for RemoteDestination {
                     sent => sent,
                 },
             };
-            sent.map_err(user_error)
-                .context("the import did not finish; run the same command again (no call counts twice)")
+            sent.user_context("the import did not finish; run the same command again (no call counts twice)")
         })
     }
 
@@ -177,9 +176,7 @@ impl CallDestination for RemoteDestination {
 
     fn undo(&self, request: v1::UndoImportRequest) -> BoxFuture<'_, Result<v1::UndoResult>> {
         let request = v1::UndoImportRequest { undone_by: user_name(), ..request };
-        Box::pin(async {
-            self.0.undo_import(request).await.map_err(user_error).context("failed to withdraw the replaced import")
-        })
+        Box::pin(async { self.0.undo_import(request).await.user_context("failed to withdraw the replaced import") })
     }
 }
 
@@ -204,49 +201,38 @@ impl ImportArgs {
             std::io::Write::write_all(&mut rejects::create(&path)?, rows.as_bytes())
                 .with_context(|| format!("cannot write {}", path.display()))?;
         }
-        let code = ExitCode::from(if result.rejected > 0 { EXIT_PARTIAL } else { 0 });
-        if self.client_args.output != OutputFormat::Text {
-            return output::json(&result).map(|()| code);
-        }
-        let columns: Vec<String> =
-            result.columns.iter().map(|item| format!("{} = {}", item.name, item.meaning)).collect();
-        output::note(format_args!("read as: {}", sanitize(&columns.join("; "))));
-        crate::advice::notes(&result.diagnostics, &result.notes).iter().for_each(output::note);
-        for item in &result.lines {
-            let error = item.diagnostic.as_ref().map_or(item.error.clone(), crate::advice::render);
-            output::line(format_args!("line {}: {error}", item.line))?;
-        }
-        if !result.import_id.is_empty() {
-            output::note(format_args!("import ID: {}", result.import_id));
-        }
-        let (count, action) =
-            if self.dry_run { (result.valid, "that would be recorded") } else { (result.applied, "recorded") };
-        output::line(format_args!(
-            "calls {action}: {}; rows rejected: {}",
-            thousands(count),
-            thousands(result.rejected)
-        ))?;
-        Ok(code)
+        self.client_args.output.print(&result, |result| print_import(result, self.dry_run))?;
+        Ok(ExitCode::from(if result.rejected > 0 { EXIT_PARTIAL } else { 0 }))
     }
+}
+
+fn print_import(result: &v1::UploadResult, is_dry_run: bool) -> Result<()> {
+    let columns: Vec<String> = result.columns.iter().map(|item| format!("{} = {}", item.name, item.meaning)).collect();
+    output::note(format_args!("read as: {}", sanitize(&columns.join("; "))));
+    crate::advice::notes(&result.diagnostics, &result.notes).iter().for_each(output::note);
+    for item in &result.lines {
+        let error = item.diagnostic.as_ref().map_or(item.error.clone(), crate::advice::render);
+        output::line(format_args!("line {}: {error}", item.line))?;
+    }
+    if !result.import_id.is_empty() {
+        output::note(format_args!("import ID: {}", result.import_id));
+    }
+    let (count, action) =
+        if is_dry_run { (result.valid, "that would be recorded") } else { (result.applied, "recorded") };
+    output::line(format_args!("calls {action}: {}; rows rejected: {}", thousands(count), thousands(result.rejected)))
 }
 
 impl ViolationsArgs {
     async fn run(self) -> Result<()> {
-        let ((start_date, end_date), undetermined, policy_warnings) =
-            (self.period.dates()?, self.undetermined, self.policy_warnings);
+        let (start_date, end_date) = self.period.dates()?;
+        let Self { undetermined, policy_warnings, .. } = self;
         let default_start = self.period.has_default_start();
-        let (client, omissions) = (connect(&self.client_args)?, OmissionWarnings::default());
+        let client = connect(&self.client_args)?;
+        let omissions = OmissionWarnings::default();
         if let Some(file) = self.file {
-            let stream = client
-                .export_violations(ExportViolationsRequest {
-                    start_date,
-                    end_date,
-                    default_start,
-                    undetermined,
-                    policy_warnings,
-                })
-                .await;
-            let stream = stream.map_err(user_error).context("failed to export the violations")?;
+            let request =
+                ExportViolationsRequest { start_date, end_date, default_start, undetermined, policy_warnings };
+            let stream = client.export_violations(request).await.user_context("failed to export the violations")?;
             return omissions
                 .write_export(
                     stream,
@@ -267,11 +253,7 @@ impl ViolationsArgs {
         };
         let (mut violations, mut has_undetermined) = (Vec::new(), false);
         loop {
-            let page = client
-                .list_violations(request.clone())
-                .await
-                .map_err(user_error)
-                .context("failed to list the violations")?;
+            let page = client.list_violations(request.clone()).await.user_context("failed to list the violations")?;
             page.omissions.into_iter().for_each(|omission| omissions.add(omission));
             (request.cursor, request.limit) = (page.cursor, request.limit.saturating_sub(page.violations.len() as u32));
             has_undetermined |= page.undetermined > 0;
@@ -280,16 +262,10 @@ impl ViolationsArgs {
                 break;
             }
         }
-        let (cursor, omissions) =
-            (Some(request.cursor).filter(|next| !next.is_empty()), omissions.finish(self.strict)?);
-        match self.client_args.output {
-            OutputFormat::Text => print_table(&violations),
-            format => output::list(
-                format,
-                &serde_json::json!({ "violations": violations, "cursor": cursor, "omissions": omissions }),
-                &violations,
-            ),
-        }?;
+        let cursor = Some(request.cursor).filter(|next| !next.is_empty());
+        let omissions = omissions.finish(self.strict)?;
+        let document = serde_json::json!({ "violations": violations, "cursor": cursor, "omissions": omissions });
+        self.client_args.output.print_list(&document, &violations, |_| print_table(&violations))?;
         if has_undetermined && !undetermined {
             output::note("some calls cannot be determined; list them with --undetermined");
         }
@@ -318,9 +294,8 @@ fn print_table(violations: &[Violation]) -> Result<()> {
             &violation.check_record,
             &violation.amended_at,
         ]
-        .map(|cell| sanitize(cell))
-        .to_vec()
+        .map(String::from)
     };
     let header = ["CALLED AT", "NUMBER", "TYPE", "AT THE TIME", "CALL ID", "CALL RECORD", "CHECK RECORD", "AMENDED AT"];
-    output::table(&header, &violations.iter().map(row).collect::<Vec<_>>())
+    output::table(&header, violations.iter().map(row))
 }

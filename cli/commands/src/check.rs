@@ -13,9 +13,9 @@ use dnc_proto::v1::{
 };
 use tonic::Code;
 
-use super::{policy, user_error};
+use super::policy;
 use crate::args::{ClientArgs, OutputFormat};
-use crate::output;
+use crate::{UserContext, connect, output};
 
 /// The most numbers that the API accepts in one bulk check.
 const MAX_BATCH_SIZE: usize = 10_000;
@@ -71,7 +71,7 @@ struct ExitStatusTracker {
 /// Checks the numbers and prints the results. The exit code is 0 only if every verdict is expected.
 pub fn run(args: CheckArgs) -> crate::CommandFuture {
     Box::pin(async move {
-        let client = super::connect(&args.client_args)?;
+        let client = connect(&args.client_args)?;
         // Validate the options locally. Otherwise the router's rejection would be reported as an invalid number.
         let options = args.call_kind.options_with(&args.address);
         CallProfile::parse(&options.channel, &options.purpose, &options.technology)?;
@@ -133,7 +133,7 @@ async fn check(client: &Client, args: &CheckArgs, numbers: &[String]) -> Result<
                 Some(status) if status.code() == Code::InvalidArgument => {
                     Ok(vec![invalid_number(number, status.message())])
                 }
-                _ => Err(user_error(error)).context("failed to check the number"),
+                _ => Err(error).user_context("failed to check the number"),
             },
         };
     }
@@ -148,8 +148,7 @@ async fn check(client: &Client, args: &CheckArgs, numbers: &[String]) -> Result<
         options,
         call_later: false,
     };
-    let response =
-        client.bulk_check(request).await.map_err(user_error).context("failed to check the numbers")?.spelled_out();
+    let response = client.bulk_check(request).await.user_context("failed to check the numbers")?.spelled_out();
     ensure!(
         response.results.len() == numbers.len(),
         "the router returned {} results for {} numbers",
@@ -219,21 +218,17 @@ impl ExitStatusTracker {
 
     fn record_and_print(&mut self, args: &CheckArgs, responses: &[CheckResponse]) -> Result<()> {
         self.record(&args.expect, responses);
-        match args.client_args.output {
-            OutputFormat::Json | OutputFormat::Jsonl => {
-                responses.iter().try_for_each(|response| output::json(&CheckAnswer::of(response)))
-            }
-            OutputFormat::Text => {
-                let rows: Vec<Vec<String>> = responses.iter().map(row).collect();
-                output::table(&["NUMBER", "VERDICT", "WHY", "EVIDENCE"], &rows)?;
-                missing_list_notes(responses).iter().for_each(output::note);
-                policy::warnings(responses).iter().for_each(output::warning);
-                let notes: std::collections::BTreeSet<_> =
-                    responses.iter().flat_map(|response| &response.notes).collect();
-                notes.into_iter().for_each(|note| output::note(format_args!("note: {note}")));
-                Ok(())
-            }
+        // Both JSON formats have one line for each number.
+        if args.client_args.output != OutputFormat::Text {
+            return responses.iter().try_for_each(|response| output::json(&CheckAnswer::of(response)));
         }
+        let table = output::Table::new(&["NUMBER", "VERDICT", "WHY", "EVIDENCE"], responses.iter().map(row));
+        table.keep_blanks().color_verdicts("VERDICT").print()?;
+        missing_list_notes(responses).iter().for_each(output::note);
+        policy::warnings(responses).iter().for_each(output::warning);
+        let notes: std::collections::BTreeSet<_> = responses.iter().flat_map(|response| &response.notes).collect();
+        notes.into_iter().for_each(|note| output::note(format_args!("note: {note}")));
+        Ok(())
     }
 
     fn exit_code(&self) -> ExitCode {
@@ -254,7 +249,7 @@ fn row(response: &CheckResponse) -> Vec<String> {
         _ => response.reasons().map(reason_word).collect::<Vec<_>>().join(", "),
     };
     let evidence: Vec<String> = response.evidence.iter().filter_map(|item| format_evidence(response, item)).collect();
-    vec![response.phone_number.clone(), output::verdict(verdict_word(response.verdict())), reason, evidence.join("; ")]
+    vec![response.phone_number.clone(), verdict_word(response.verdict()).into(), reason, evidence.join("; ")]
 }
 
 /// Describes each missing list that keeps numbers from being CLEAR, with its fix. Each appears once, with the first

@@ -2,12 +2,11 @@
 
 use std::process::ExitCode;
 
-use anyhow::Context;
+use dnc_client::Client;
 use dnc_proto::v1::Finding;
 
-use super::{connect, sanitize, user_error};
-use crate::args::{ClientArgs, OutputFormat};
-use crate::output;
+use crate::args::ClientArgs;
+use crate::{call, output, sanitize};
 
 /// Arguments of `dnc doctor`.
 #[derive(clap::Args)]
@@ -22,17 +21,15 @@ pub struct DoctorArgs {
 /// Prints the findings.
 pub fn run(DoctorArgs { strict, client_args }: DoctorArgs) -> crate::CommandFuture {
     Box::pin(async move {
-        let response =
-            connect(&client_args)?.list_findings().await.map_err(user_error).context("failed to get the findings")?;
-        if client_args.output == OutputFormat::Text {
+        let response = call(&client_args, "failed to get the findings", Client::list_findings).await?;
+        client_args.output.print_list(&response, &response.findings, |response| {
             output::line(summary(&response.findings).unwrap_or_else(|| "nothing needs attention".into()))?;
             response.findings.iter().flat_map(finding_lines).try_for_each(output::line)?;
             if response.omitted > 0 {
                 output::line(format_args!("and {} more", output::thousands(response.omitted)))?;
             }
-        } else {
-            output::list(client_args.output, &response, &response.findings)?;
-        }
+            Ok(())
+        })?;
         let is_failure =
             |finding: &Finding| finding.severity == "critical" || (strict && finding.severity == "warning");
         Ok(if response.findings.iter().any(is_failure) { ExitCode::FAILURE } else { ExitCode::SUCCESS })

@@ -100,12 +100,9 @@ impl ExportWriter {
         }
         bar.finish_and_clear();
         let Some(path) = self.finish()? else { return Ok(()) };
-        match format {
-            OutputFormat::Json | OutputFormat::Jsonl => {
-                output::json(&json!({ "file": path.display().to_string(), "bytes": bytes }))
-            }
-            OutputFormat::Text => output::line(format_args!("{}: {} bytes", path.display(), output::thousands(bytes))),
-        }
+        let document = json!({ "file": path.display().to_string(), "bytes": bytes });
+        format
+            .print(&document, |_| output::line(format_args!("{}: {} bytes", path.display(), output::thousands(bytes))))
     }
 
     /// Completes the export. Returns its path, or `None` for stdout.

@@ -3,12 +3,12 @@
 
 use std::process::ExitCode;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
+use dnc_client::Client;
 use dnc_proto::v1::{EraseNumberRequest, EraseNumberResponse};
 
-use super::{connect, user_error};
-use crate::args::{ClientArgs, OutputFormat};
-use crate::output;
+use crate::args::ClientArgs;
+use crate::{call_and_print, output};
 
 /// Arguments of `dnc erase`.
 #[derive(clap::Args)]
@@ -26,17 +26,13 @@ pub struct EraseArgs {
 pub fn run(args: EraseArgs) -> crate::CommandFuture {
     Box::pin(async move {
         let request = EraseNumberRequest { phone_number: args.number, dry_run: args.dry_run };
-        let response = connect(&args.client_args)?.erase_number(request).await;
-        let response = response.map_err(user_error).context("failed to erase the number's personal data")?;
-        match args.client_args.output {
-            OutputFormat::Json | OutputFormat::Jsonl => output::json(&response)?,
-            OutputFormat::Text => print_summary(response)?,
-        }
+        let send = async |client: &Client| client.erase_number(request).await;
+        call_and_print(&args.client_args, "failed to erase the number's personal data", send, print_summary).await?;
         Ok(ExitCode::SUCCESS)
     })
 }
 
-fn print_summary(response: EraseNumberResponse) -> Result<()> {
+fn print_summary(response: &EraseNumberResponse) -> Result<()> {
     let action = if response.dry_run { "would be erased" } else { "erased" };
     let categories = [
         (response.opt_outs, "names, notes and sources of active opt-outs"),
@@ -52,10 +48,10 @@ fn print_summary(response: EraseNumberResponse) -> Result<()> {
     if rows.is_empty() {
         output::line(format_args!("{}: there is nothing to erase", response.phone_number))?;
     }
-    for retained in response.rests {
-        let label = [retained.kind.replace('_', "-"), retained.name].join(" ").trim_end().to_owned();
+    for retained in &response.rests {
+        let label = [retained.kind.replace('_', "-"), retained.name.clone()].join(" ").trim_end().to_owned();
         let count = if retained.count == 0 { "-".to_owned() } else { retained.count.to_string() };
-        rows.push(vec!["kept".to_owned(), label, count, retained.why]);
+        rows.push(vec!["kept".to_owned(), label, count, retained.why.clone()]);
     }
-    output::table(&["", "WHAT", "COUNT", "WHY"], &rows)
+    output::Table::new(&["", "WHAT", "COUNT", "WHY"], rows).keep_blanks().print()
 }

@@ -4,12 +4,12 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use dnc_client::Client;
 use dnc_proto::v1::{Event, EventFilter, SubscribeRequest};
 use serde_json::Value;
 
-use super::{connect, user_error};
 use crate::args::{ClientArgs, OutputFormat};
-use crate::output;
+use crate::{call, output, sanitize, user_error};
 
 /// Without `--follow`, the stream counts as caught up after this long without an event.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -51,8 +51,8 @@ pub fn run(args: EventsArgs) -> crate::CommandFuture {
     Box::pin(async move {
         let mut cursor = args.cursor.unwrap_or_default();
         let request = SubscribeRequest { filter: Some(args.filter.into()), cursor: cursor.clone() };
-        let mut events =
-            connect(&args.client_args)?.subscribe(request).await.map_err(user_error).context("failed to subscribe")?;
+        let send = async |client: &Client| client.subscribe(request).await;
+        let mut events = call(&args.client_args, "failed to subscribe", send).await?;
         let mut interrupted = std::pin::pin!(tokio::signal::ctrl_c());
         let result = loop {
             let event = tokio::select! {
@@ -81,8 +81,7 @@ fn print_event(event: Event, format: OutputFormat) -> Result<String> {
             let fields = json["data"].as_object().into_iter().flatten().filter(|(name, _)| *name != "phone_number");
             let details =
                 fields.map(|(name, value)| (name, format_value(value))).filter(|(_, value)| !value.is_empty());
-            let details: Vec<String> =
-                details.map(|(name, value)| format!("{name}={}", super::sanitize(&value))).collect();
+            let details: Vec<String> = details.map(|(name, value)| format!("{name}={}", sanitize(&value))).collect();
             output::line(format_args!(
                 "{:24}  {kind:24}  {:12}  {}",
                 format_value(&json["time"]),

@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use anyhow::Context;
+use dnc_client::Client;
 use dnc_proto::v1::ConnectFtcRequest;
 
-use crate::args::{ClientArgs, OutputFormat};
+use crate::args::ClientArgs;
 use crate::registry::settings::read_api_key;
-use crate::{connect, output, user_error};
+use crate::{call_and_print, output};
 
 /// Arguments of `dnc ftc`.
 #[derive(clap::Args)]
@@ -47,12 +47,8 @@ pub fn run(args: FtcArgs) -> crate::CommandFuture {
         let password = read_api_key(&args.password_file)?;
         let request =
             ConnectFtcRequest { registry, organization_id, password, certify, representative, all_area_codes, url };
-        let result = connect(&args.client_args)?.connect_ftc(request).await;
-        let connection = result.map_err(user_error).context("failed to connect to the FTC")?;
-        match args.client_args.output {
-            OutputFormat::Text => output::line(message)?,
-            _ => output::json(&connection)?,
-        }
+        let send = async |client: &Client| client.connect_ftc(request).await;
+        call_and_print(&args.client_args, "failed to connect to the FTC", send, |_| output::line(message)).await?;
         Ok(ExitCode::SUCCESS)
     })
 }

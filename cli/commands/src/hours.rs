@@ -2,14 +2,14 @@
 
 use std::process::ExitCode;
 
-use anyhow::Context;
+use anyhow::Result;
+use dnc_client::Client;
 use dnc_proto::v1::{CallingHours, GetHoursRequest};
 use jiff::Timestamp;
 
 use super::policy::PartyAddressArgs;
-use super::{connect, user_error};
-use crate::args::{ClientArgs, OutputFormat};
-use crate::output;
+use crate::args::ClientArgs;
+use crate::{call, output};
 
 /// Arguments of `dnc hours`.
 #[derive(clap::Args)]
@@ -48,33 +48,29 @@ pub fn run(args: HoursArgs) -> crate::CommandFuture {
         } = args;
         let time = at.parse().unwrap_or_else(|_| Timestamp::now());
         let request = GetHoursRequest { phone_number, at, state, zip, time_zone, technology, purpose, campaign };
-        let hours = connect(&client_args)?
-            .get_hours(request)
-            .await
-            .map_err(user_error)
-            .context("failed to check the calling hours")?;
-        let mut times: Vec<String> = hours.time_zones.iter().filter_map(|zone| format_in_zone(time, zone)).collect();
-        times.sort();
-        times.dedup();
-        match client_args.output {
-            OutputFormat::Json | OutputFormat::Jsonl => output::json(&hours),
-            OutputFormat::Text => output::fields([
-                (
-                    "allowed",
-                    if hours.allowed {
-                        format!("yes, until {}", format_local(&hours.until, &hours))
-                    } else {
-                        format!("no: {}", denial_reason(&hours))
-                    },
-                ),
-                ("local time", times.join(", or ")),
-                ("place", hours.places.join(", or ")),
-                ("window", hours.window.clone()),
-                ("policy", format!("{} (rules {})", hours.mode, hours.version)),
-            ]),
-        }?;
+        let send = async |client: &Client| client.get_hours(request).await;
+        let hours = call(&client_args, "failed to check the calling hours", send).await?;
+        client_args.output.print(&hours, |hours| print_hours(hours, time))?;
         Ok(ExitCode::from(u8::from(!hours.allowed)))
     })
+}
+
+fn print_hours(hours: &CallingHours, time: Timestamp) -> Result<()> {
+    let allowed = if hours.allowed {
+        format!("yes, until {}", format_local(&hours.until, hours))
+    } else {
+        format!("no: {}", denial_reason(hours))
+    };
+    let mut times: Vec<String> = hours.time_zones.iter().filter_map(|zone| format_in_zone(time, zone)).collect();
+    times.sort();
+    times.dedup();
+    output::fields([
+        ("allowed", allowed),
+        ("local time", times.join(", or ")),
+        ("place", hours.places.join(", or ")),
+        ("window", hours.window.clone()),
+        ("policy", format!("{} (rules {})", hours.mode, hours.version)),
+    ])
 }
 
 /// Describes the rule that forbids a call, and when the next calling window opens.

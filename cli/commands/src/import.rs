@@ -10,9 +10,9 @@ use dnc_client::{Client, Error};
 use dnc_proto::v1::{ImportHeader, ImportResult};
 
 use super::progress::ImportProgressBar;
-use super::{rejects, user_error, versions};
-use crate::args::{ClientArgs, OutputFormat};
-use crate::output;
+use super::{rejects, versions};
+use crate::args::ClientArgs;
+use crate::{UserContext, connect, output, user_error};
 
 /// Further invalid lines are only counted.
 const MAX_INVALID_LINES_SHOWN: usize = 20;
@@ -110,7 +110,7 @@ pub fn run(args: ListImportArgs) -> crate::CommandFuture {
             rejects: args.rejects.is_some(),
             ..args.table.to_import_header()
         };
-        let client = super::connect(&args.client_args)?;
+        let client = connect(&args.client_args)?;
         let progress = ImportProgressBar::new(total_bytes);
         let result = client.import(header.clone(), &args.files, |event| progress.update(&event)).await;
         progress.finish();
@@ -120,12 +120,8 @@ pub fn run(args: ListImportArgs) -> crate::CommandFuture {
                 Err(error) => write_rejects_after_failure(&client, error, header, &args.files, path).await,
             }
         }
-        let result =
-            result.inspect_err(versions::print_failure_details).map_err(user_error).context("import failed")?;
-        match args.client_args.output {
-            OutputFormat::Json | OutputFormat::Jsonl => output::json(&result)?,
-            OutputFormat::Text => print_result(&result)?,
-        }
+        let result = result.inspect_err(versions::print_failure_details).user_context("import failed")?;
+        args.client_args.output.print(&result, print_result)?;
         Ok(ExitCode::SUCCESS)
     })
 }

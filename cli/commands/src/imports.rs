@@ -3,17 +3,18 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use clap::Subcommand;
+use dnc_client::Client;
 use dnc_core::base::digits::thousands;
 use dnc_core::shard::job::JobKind;
 use dnc_files::Layout;
 use dnc_proto::v1::{ImportRecord, ListImportRecordsRequest};
 use serde_json::Value;
 
-use crate::args::{ClientArgs, OutputFormat};
+use crate::args::ClientArgs;
 use crate::encryption::EncryptionArgs;
-use crate::{connect, output, sanitize, undo, user_error};
+use crate::{call, call_and_print, output, sanitize, undo};
 
 /// Arguments of `dnc imports`.
 #[derive(clap::Args)]
@@ -86,40 +87,44 @@ pub fn run(args: ImportsArgs) -> crate::CommandFuture {
 }
 
 async fn list(args: ImportsListArgs) -> Result<()> {
-    let (kind, cursor) = (args.kind.unwrap_or_default(), args.cursor.unwrap_or_default());
-    let request = ListImportRecordsRequest { kind, limit: args.limit, cursor };
-    let page = connect(&args.client_args)?.list_import_records(request).await;
-    let page = page.map_err(user_error).context("failed to list the imports")?;
-    let row = |record: &ImportRecord| {
-        let ImportRecord { import_id, started_at, kind, state, author, key, file_name, .. } = record;
-        let by = if author.is_empty() { key } else { author };
-        [import_id, started_at, kind, state, by, file_name, &counts(record)].map(|cell| sanitize(cell)).to_vec()
+    let request = ListImportRecordsRequest {
+        kind: args.kind.unwrap_or_default(),
+        limit: args.limit,
+        cursor: args.cursor.unwrap_or_default(),
     };
-    match args.client_args.output {
-        OutputFormat::Text if page.records.is_empty() => output::line("no imports or scrubs were found")?,
-        OutputFormat::Text => {
-            let rows: Vec<_> = page.records.iter().map(row).collect();
-            output::table(&["ID", "STARTED", "KIND", "STATE", "BY", "FILE", "COUNTS"], &rows)?;
-        }
-        format => output::list(format, &page, &page.records)?,
-    }
+    let send = async |client: &Client| client.list_import_records(request).await;
+    let page = call(&args.client_args, "failed to list the imports", send).await?;
+    args.client_args.output.print_list(&page, &page.records, |page| print_table(&page.records))?;
     if !page.cursor.is_empty() {
         output::note(format_args!("for older records, add --cursor {}", page.cursor));
     }
     Ok(())
 }
 
-async fn show(args: ImportsShowArgs) -> Result<()> {
-    let record = connect(&args.client_args)?.get_import_record(&args.id).await;
-    let record = record.map_err(user_error).context("failed to read the record")?;
-    if !matches!(args.client_args.output, OutputFormat::Text) {
-        return output::json(&record);
+fn print_table(records: &[ImportRecord]) -> Result<()> {
+    if records.is_empty() {
+        return output::line("no imports or scrubs were found");
     }
-    let (counts, undo) = (counts(&record), record.undo.unwrap_or_default());
+    let row = |record: &ImportRecord| {
+        let ImportRecord { import_id, started_at, kind, state, author, key, file_name, .. } = record;
+        let by = if author.is_empty() { key } else { author };
+        [import_id, started_at, kind, state, by, file_name, &counts(record)].map(String::from)
+    };
+    output::table(&["ID", "STARTED", "KIND", "STATE", "BY", "FILE", "COUNTS"], records.iter().map(row))
+}
+
+async fn show(args: ImportsShowArgs) -> Result<()> {
+    let send = async |client: &Client| client.get_import_record(&args.id).await;
+    call_and_print(&args.client_args, "failed to read the record", send, |record| print_record(record.clone())).await
+}
+
+fn print_record(record: ImportRecord) -> Result<()> {
+    let counts = counts(&record);
+    let undo = record.undo.unwrap_or_default();
     let layout = serde_json::from_str::<Layout>(&record.layout).map(|layout| {
         let filters = layout.filters.iter().map(|filter| format!("only rows where {filter}"));
         let columns = layout.meanings().into_iter().map(|(name, meaning)| format!("{name} = {meaning}"));
-        Vec::from_iter(columns.chain(filters)).join("; ")
+        columns.chain(filters).collect::<Vec<_>>().join("; ")
     });
     let receipt =
         serde_json::from_str::<Value>(&record.receipt).ok().filter(|_| record.kind == JobKind::Scrub.as_str());
@@ -142,17 +147,14 @@ async fn show(args: ImportsShowArgs) -> Result<()> {
         ("undone with key", undo.key),
         ("undo reason", undo.reason),
     ];
-    output::fields(
-        fields.into_iter().filter(|(_, text)| !text.is_empty()).map(|(name, text)| (name, sanitize(&text))),
-    )?;
+    output::nonempty_fields(fields)?;
     let lines = receipt.map(|receipt| format!("receipt: {receipt:#}")).unwrap_or_default();
     lines.lines().try_for_each(|line| output::line(sanitize(line)))
 }
 
 async fn download(args: ImportsDownloadArgs) -> Result<()> {
-    let client = connect(&args.client_args)?;
-    let stream = client.download_scrub_results(&args.id).await;
-    let stream = stream.map_err(user_error).context("failed to download the results")?;
+    let send = async |client: &Client| client.download_scrub_results(&args.id).await;
+    let stream = call(&args.client_args, "failed to download the results", send).await?;
     let writer = args.encryption.create_writer(Some(args.file))?;
     writer.write_stream(stream, |message| message.chunk, args.client_args.output).await
 }

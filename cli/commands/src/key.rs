@@ -8,12 +8,12 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use clap::{Subcommand, ValueEnum};
+use dnc_client::Client;
 use dnc_proto::v1::{ApiKey, CreateKeyRequest, CreatedKey, RotateKeyRequest};
 use jiff::{SignedDuration, Span};
 
-use super::user_error;
-use crate::args::{ClientArgs, OutputFormat};
-use crate::output;
+use crate::args::ClientArgs;
+use crate::{call, call_and_print, call_and_print_list, output};
 
 /// Arguments of `dnc key`.
 #[derive(clap::Args)]
@@ -135,7 +135,6 @@ pub fn run(args: KeyArgs) -> crate::CommandFuture {
 }
 
 async fn create(args: CreateArgs) -> Result<()> {
-    let client = super::connect(&args.client_args)?;
     let request = CreateKeyRequest {
         name: args.name,
         role: args.role.to_possible_value().expect("clap skips no role").get_name().into(),
@@ -143,85 +142,65 @@ async fn create(args: CreateArgs) -> Result<()> {
         expires_in: args.expires_in,
         numbers_per_s: args.numbers_per_second,
     };
-    let created = client.create_key(request).await.map_err(user_error).context("failed to create the key")?;
+    let send = async |client: &Client| client.create_key(request).await;
+    let created = call(&args.client_args, "failed to create the key", send).await?;
     emit_key(&created, &args.destination, &args.client_args)
 }
 
 async fn rotate(args: RotateArgs) -> Result<()> {
-    let client = super::connect(&args.client_args)?;
     let request = RotateKeyRequest {
         id: args.id,
         overlap: args.overlap,
         expires_in: args.expires_in,
         keep_expiry: args.keep_expiry,
     };
-    let created = client.rotate_key(request).await.map_err(user_error).context("failed to rotate the key")?;
+    let send = async |client: &Client| client.rotate_key(request).await;
+    let created = call(&args.client_args, "failed to rotate the key", send).await?;
     crate::advice::notes(&created.diagnostics, &created.notes).iter().for_each(output::warning);
     emit_key(&created, &args.destination, &args.client_args)
 }
 
 async fn list(client_args: &ClientArgs) -> Result<()> {
-    let client = super::connect(client_args)?;
-    let response = client.list_keys().await.map_err(user_error).context("failed to list the keys")?;
-    match client_args.output {
-        OutputFormat::Json | OutputFormat::Jsonl => output::list(client_args.output, &response, &response.keys),
-        OutputFormat::Text => {
-            let row = |key: &ApiKey| {
-                let rate_limit = if key.numbers_per_s == 0 { "-".into() } else { key.numbers_per_s.to_string() };
-                let expiry = key.revoked_at.or(key.expires_at);
-                let expiry = expiry.and_then(|time| jiff::Timestamp::new(time.seconds, 0).ok());
-                let expiry = expiry.map_or_else(|| "-".into(), |time| time.to_string());
-                let (name, role) = (key.name.clone(), key.role.clone());
-                vec![key.id.clone(), name, owner(key), role, key.state.clone(), expiry, rate_limit]
-            };
-            let rows: Vec<_> = response.keys.iter().map(row).collect();
-            output::table(&["ID", "NAME", "TENANT", "ROLE", "STATE", "EXPIRES", "NUMBERS/S"], &rows)
-        }
-    }
+    let header = ["ID", "NAME", "TENANT", "ROLE", "STATE", "EXPIRES", "NUMBERS/S"];
+    call_and_print_list(
+        client_args,
+        "failed to list the keys",
+        Client::list_keys,
+        |list| &list.keys,
+        |list| output::table(&header, list.keys.iter().map(row)),
+    )
+    .await
+}
+
+fn row(key: &ApiKey) -> Vec<String> {
+    let rate_limit = if key.numbers_per_s == 0 { "-".into() } else { key.numbers_per_s.to_string() };
+    let expiry = key.revoked_at.or(key.expires_at);
+    let expiry = expiry.and_then(|time| jiff::Timestamp::new(time.seconds, 0).ok());
+    let expiry = expiry.map_or_else(|| "-".into(), |time| time.to_string());
+    vec![key.id.clone(), key.name.clone(), owner(key), key.role.clone(), key.state.clone(), expiry, rate_limit]
 }
 
 async fn revoke(id: &str, client_args: &ClientArgs) -> Result<()> {
-    let client = super::connect(client_args)?;
-    let key = client.revoke_key(id).await.map_err(user_error).context("failed to revoke the key")?;
-    match client_args.output {
-        OutputFormat::Json | OutputFormat::Jsonl => output::json(&key),
-        OutputFormat::Text => {
-            output::line(format_args!("key {} ({}) is revoked: no router accepts it", key.id, key.name))
-        }
-    }
+    let send = async |client: &Client| client.revoke_key(id).await;
+    call_and_print(client_args, "failed to revoke the key", send, |key| {
+        output::line(format_args!("key {} ({}) is revoked: no router accepts it", key.id, key.name))
+    })
+    .await
 }
 
 /// Prints a new key or writes it to a file. Its secret cannot be retrieved later.
 fn emit_key(created: &CreatedKey, destination: &KeyOutputArgs, client_args: &ClientArgs) -> Result<()> {
     let key = created.key.clone().unwrap_or_default();
-    if let Some(file) = &destination.out {
-        write_key(file, &created.secret)
-            .with_context(|| format!("the key was created but not saved; revoke it: dnc key revoke {}", key.id))?;
-    }
-    match (client_args.output, &destination.out) {
-        (OutputFormat::Json | OutputFormat::Jsonl, Some(_)) => output::json(&key),
-        (OutputFormat::Json | OutputFormat::Jsonl, None) => output::json(created),
-        (OutputFormat::Text, Some(file)) => {
-            let file = file.display();
-            output::line(format_args!(
-                "key {} ({}, {}) for {} written to {file}",
-                key.id,
-                key.name,
-                key.role,
-                owner(&key)
-            ))
-        }
-        (OutputFormat::Text, None) => {
-            output::note(format_args!(
-                "key {} ({}, {}) for {}, shown only once:",
-                key.id,
-                key.name,
-                key.role,
-                owner(&key)
-            ));
+    let description = format!("key {} ({}, {}) for {}", key.id, key.name, key.role, owner(&key));
+    let Some(file) = &destination.out else {
+        return client_args.output.print(created, |created| {
+            output::note(format_args!("{description}, shown only once:"));
             output::line(&created.secret)
-        }
-    }
+        });
+    };
+    write_key(file, &created.secret)
+        .with_context(|| format!("the key was created but not saved; revoke it: dnc key revoke {}", key.id))?;
+    client_args.output.print(&key, |_| output::line(format_args!("{description} written to {}", file.display())))
 }
 
 /// Names the key's tenant, or the whole cluster.

@@ -1,7 +1,7 @@
 //! The client commands of `dnc`, one module each. A command calls the public API and prints the response.
 //!
 //! The commands have no more information than any other client: routers make the decisions, and retries follow the
-//! documented policy of `dnc_client`.
+//! documented policy of `dnc_client`. Start at [`call_and_print`].
 
 pub mod advice;
 pub mod args;
@@ -9,6 +9,7 @@ pub mod atomic_output;
 pub mod audit;
 pub mod backup;
 mod bar;
+mod call;
 pub mod calls;
 pub mod check;
 pub mod cluster;
@@ -41,6 +42,7 @@ pub mod scrub;
 pub mod shutdown;
 pub mod suppress;
 pub mod sync;
+mod table;
 pub mod tenant;
 mod undo;
 mod upload;
@@ -53,6 +55,7 @@ use dnc_client::{Client, Error};
 use tonic::Code;
 
 use crate::args::ClientArgs;
+pub use crate::call::{UserContext, call, call_and_print, call_and_print_list};
 use crate::connection::ConnectionSettings;
 
 /// A command in progress. It is boxed so that its code is compiled in this crate, and not again with the servers.
@@ -72,7 +75,7 @@ pub fn connect(client_args: &ClientArgs) -> Result<Client> {
     ConnectionSettings::from_args(client_args)?.open(client_args.connect_timeout)
 }
 
-/// Makes `text` safe for a table cell: control characters become spaces, and an empty string becomes `-`.
+/// Makes `text` safe for the terminal: control characters become spaces, and an empty string becomes `-`.
 pub fn sanitize(text: &str) -> String {
     if text.is_empty() {
         return "-".into();

@@ -9,11 +9,12 @@ use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::Result;
-use console::measure_text_width;
 pub use dnc_core::base::digits::thousands;
 use serde::Serialize;
 
 use crate::args::OutputFormat;
+use crate::sanitize;
+pub use crate::table::Table;
 
 /// The exit code of a command that failed.
 pub const EXIT_FAILED: u8 = 2;
@@ -58,46 +59,18 @@ pub fn json(value: &impl Serialize) -> Result<()> {
     line(serde_json::to_string(value)?)
 }
 
-/// Prints a list as JSON: `items` one per line for JSON Lines, and otherwise the whole `document`.
-pub fn list(format: OutputFormat, document: &impl Serialize, items: &[impl Serialize]) -> Result<()> {
-    if format == OutputFormat::Jsonl { items.iter().try_for_each(json) } else { json(document) }
-}
-
-/// Colors a verdict, if the terminal supports color and `NO_COLOR` is not set.
-pub fn verdict(name: &str) -> String {
-    let name = match name {
-        "CLEAR" => console::style(name).green(),
-        "LISTED" => console::style(name).red(),
-        "UNKNOWN" => console::style(name).yellow(),
-        _ => return name.into(),
-    };
-    name.bold().to_string()
-}
-
 /// Prints a command's error and returns the failure exit code.
 pub fn fail(error: &anyhow::Error) -> ExitCode {
     note(format_args!("error: {}", crate::advice::error(error)));
     ExitCode::from(EXIT_FAILED)
 }
 
-/// Prints a table with aligned columns and no trailing spaces.
-pub fn table(header: &[&str], rows: &[Vec<String>]) -> Result<()> {
-    let (widths, header) = (widths(header, rows), header.iter().map(|name| name.to_string()).collect());
-    for row in std::iter::once(&header).chain(rows) {
-        let pad = |(cell, width): (&String, &usize)| {
-            console::pad_str(cell, *width, console::Alignment::Left, None).into_owned()
-        };
-        line(row.iter().zip(&widths).map(pad).collect::<Vec<_>>().join("  ").trim_end())?;
-    }
-    Ok(())
-}
-
-/// Returns the display width of each column.
-pub fn widths(header: &[&str], rows: &[Vec<String>]) -> Vec<usize> {
-    let widest = |(column, name): (usize, &&str)| {
-        rows.iter().filter_map(|row| row.get(column)).map(|cell| measure_text_width(cell)).fold(name.len(), usize::max)
-    };
-    header.iter().enumerate().map(widest).collect()
+/// Prints a [`Table`] with the default settings.
+pub fn table(
+    header: &[&str],
+    rows: impl IntoIterator<Item = impl IntoIterator<Item = impl Into<String>>>,
+) -> Result<()> {
+    Table::new(header, rows).print()
 }
 
 /// Prints one name and value per line, with the values aligned.
@@ -107,9 +80,37 @@ pub fn fields<'a>(fields: impl IntoIterator<Item = (&'a str, String)>) -> Result
     fields.iter().try_for_each(|(name, value)| line(format_args!("{name:width$}  {value}")))
 }
 
+/// Like [`fields`], but omits the empty values and sanitizes the others.
+pub fn nonempty_fields<'a>(all: impl IntoIterator<Item = (&'a str, String)>) -> Result<()> {
+    fields(all.into_iter().filter(|(_, value)| !value.is_empty()).map(|(name, value)| (name, sanitize(&value))))
+}
+
 fn ignore_broken_pipe(result: io::Result<()>) -> Result<()> {
     match result {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
         other => Ok(other?),
+    }
+}
+
+// === impl OutputFormat ===
+
+impl OutputFormat {
+    /// Prints `value` as JSON or with `print_text`.
+    pub fn print<T: Serialize>(self, value: &T, print_text: impl FnOnce(&T) -> Result<()>) -> Result<()> {
+        self.print_list(value, std::slice::from_ref(value), print_text)
+    }
+
+    /// Like [`Self::print`], except that JSON Lines has one line for each of the document's `items`.
+    pub fn print_list<T: Serialize>(
+        self,
+        document: &T,
+        items: &[impl Serialize],
+        print_text: impl FnOnce(&T) -> Result<()>,
+    ) -> Result<()> {
+        match self {
+            OutputFormat::Text => print_text(document),
+            OutputFormat::Json => json(document),
+            OutputFormat::Jsonl => items.iter().try_for_each(json),
+        }
     }
 }

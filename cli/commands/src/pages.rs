@@ -1,13 +1,12 @@
 //! Fetches and prints paginated search results.
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use dnc_client::Error;
 use serde::Serialize;
 use serde_json::json;
 
-use super::user_error;
 use crate::args::OutputFormat;
-use crate::output;
+use crate::{UserContext, output};
 
 /// The page size for fetching all results.
 pub const PAGE_SIZE: u32 = 1_000;
@@ -43,14 +42,9 @@ impl PagingArgs {
         let mut cursor = self.cursor;
         loop {
             let limit = if self.all { PAGE_SIZE } else { self.limit };
-            let (items, next) = fetch_page(limit, cursor).await.map_err(user_error).context("search failed")?;
-            match format {
-                OutputFormat::Json | OutputFormat::Jsonl => {
-                    let page = json!({ json_key: items, "cursor": Some(&next).filter(|next| !next.is_empty()) });
-                    output::list(format, &page, &items)?;
-                }
-                OutputFormat::Text => print_table(&items)?,
-            }
+            let (items, next) = fetch_page(limit, cursor).await.user_context("search failed")?;
+            let page = json!({ json_key: items, "cursor": Some(&next).filter(|next| !next.is_empty()) });
+            format.print_list(&page, &items, |_| print_table(&items))?;
             if next.is_empty() {
                 return Ok(());
             }

@@ -11,7 +11,7 @@ use dnc_proto::v1;
 use serde_json::json;
 
 use crate::advice::render;
-use crate::args::{ClientArgs, OutputFormat};
+use crate::args::ClientArgs;
 use crate::atomic_output::AtomicOutput;
 use crate::layout::LayoutFlags;
 use crate::output::{self, thousands};
@@ -118,11 +118,11 @@ impl ExportArgs {
             file.write(text.as_bytes())?;
             files.extend(file.finish()?);
         }
-        if self.client_args.output != OutputFormat::Text {
-            return output::json(&json!({ "rows": rows, "files": files }));
-        }
-        files.iter().try_for_each(|path| output::line(path.display()))?;
-        output::line(format_args!("numbers and dates that are due for a query: {}", thousands(rows)))
+        let files: Vec<String> = files.iter().map(|path| path.display().to_string()).collect();
+        self.client_args.output.print(&json!({ "rows": rows, "files": files }), |_| {
+            files.iter().try_for_each(output::line)?;
+            output::line(format_args!("numbers and dates that are due for a query: {}", thousands(rows)))
+        })
     }
 }
 
@@ -151,17 +151,20 @@ impl ImportArgs {
         for failure in &tally.failures {
             output::warning(format_args!("line {} is NOT APPLIED: {}", failure.line, render(&failure.error)));
         }
-        let (ended, rejected) =
-            (tally.effect.map_or(tally.consents_ended, |effect| effect.exemptions_ended), tally.rejected);
-        if self.client_args.output == OutputFormat::Text {
-            let ([answers, ended, rejected], verb) =
-                ([answers, ended, rejected].map(thousands), if dry_run { "that would end" } else { "ended" });
-            output::line(format_args!("answers: {answers}; exemptions {verb}: {ended}; invalid rows: {rejected}"))?;
-        } else {
-            output::json(
-                &json!({ "answers": answers, "exemptions_ended": ended, "rejected": rejected, "import_id": tally.import_id }),
-            )?;
-        }
+        let ended = tally.effect.map_or(tally.consents_ended, |effect| effect.exemptions_ended);
+        let rejected = tally.rejected;
+        let document = json!({
+            "answers": answers, "exemptions_ended": ended, "rejected": rejected, "import_id": tally.import_id,
+        });
+        self.client_args.output.print(&document, |_| {
+            let verb = if dry_run { "that would end" } else { "ended" };
+            output::line(format_args!(
+                "answers: {}; exemptions {verb}: {}; invalid rows: {}",
+                thousands(answers),
+                thousands(ended),
+                thousands(rejected)
+            ))
+        })?;
         print_undo_hint(tally);
         if let Some(client) = client.filter(|_| !dry_run && !deactivations) {
             let mut due = 0;

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
+use dnc_client::Client;
 use dnc_compliance::report_page;
 use dnc_proto::v1::{
     AuditReport, ComplianceReport, ComplianceRequest, ListAge, ListStats, Stats, StatsRequest, SyncShown,
@@ -12,9 +13,9 @@ use jiff::civil::Date;
 use jiff::{Span, Timestamp, tz::TimeZone};
 
 use super::atomic_output::AtomicOutput;
-use super::{sanitize, user_error};
-use crate::args::{ClientArgs, OutputFormat};
+use crate::args::ClientArgs;
 use crate::output::{self, thousands};
+use crate::{call, call_and_print};
 
 /// The default length of a report's period, including its last day.
 const DEFAULT_PERIOD_DAYS: i64 = 30;
@@ -85,20 +86,14 @@ pub fn report(args: ReportArgs) -> crate::CommandFuture {
             all_tenants: args.all_tenants,
             audit_time_s: args.audit_time_s,
         };
-        let report = super::connect(&args.client_args)?
-            .compliance(request)
-            .await
-            .map_err(user_error)
-            .context("failed to create the report")?;
+        let send = async |client: &Client| client.compliance(request).await;
+        let report = call(&args.client_args, "failed to create the report", send).await?;
         if let Some(file) = &args.html {
             let mut page = AtomicOutput::create(Some(file.clone()))?;
             page.write(report_page::render(&report).as_bytes())?;
             page.finish()?;
         }
-        match args.client_args.output {
-            OutputFormat::Json | OutputFormat::Jsonl => output::json(&report)?,
-            OutputFormat::Text => print_report(&report)?,
-        }
+        args.client_args.output.print(&report, print_report)?;
         match &report.audit {
             Some(audit) if !audit.complete => bail!("the report has only check counts: {}", audit.note),
             Some(audit) if args.strict && !audit.omissions.is_empty() => {
@@ -113,16 +108,8 @@ pub fn report(args: ReportArgs) -> crate::CommandFuture {
 /// Prints the current list sizes and today's check counts.
 pub fn stats(args: StatsArgs) -> crate::CommandFuture {
     Box::pin(async move {
-        let request = StatsRequest { all_tenants: args.all_tenants };
-        let stats = super::connect(&args.client_args)?
-            .stats(request)
-            .await
-            .map_err(user_error)
-            .context("failed to read the statistics")?;
-        match args.client_args.output {
-            OutputFormat::Json | OutputFormat::Jsonl => output::json(&stats)?,
-            OutputFormat::Text => print_stats(&stats)?,
-        }
+        let send = async |client: &Client| client.stats(StatsRequest { all_tenants: args.all_tenants }).await;
+        call_and_print(&args.client_args, "failed to read the statistics", send, print_stats).await?;
         Ok(ExitCode::SUCCESS)
     })
 }
@@ -162,16 +149,18 @@ fn print_report(report: &ComplianceReport) -> Result<()> {
         row("opt-outs removed", suppressions.removed, None),
         vec!["active opt-outs".into(), thousands(suppressions.live), String::new()],
     ]);
-    output::table(&["WHAT", "COUNT", "SHARE"], &rows)?;
+    output::Table::new(&["WHAT", "COUNT", "SHARE"], rows).keep_blanks().print()?;
     if !report.list_ages.is_empty() {
         output::line("")?;
-        let rows: Vec<Vec<String>> = report.list_ages.iter().map(age_row).collect();
-        output::table(&["LIST", "TYPE", "VERSION", "OLDEST DATE", "AGE", "ALLOWED", "TOO OLD"], &rows)?;
+        let rows = report.list_ages.iter().map(age_row);
+        output::table(&["LIST", "TYPE", "VERSION", "OLDEST DATE", "AGE", "ALLOWED", "TOO OLD"], rows)?;
     }
     if !report.sync_history.is_empty() {
         output::line("")?;
-        let rows: Vec<Vec<String>> = report.sync_history.iter().map(sync_row).collect();
-        output::table(&["SYNC", "BY", "STARTED", "STATUS", "ADDED", "REMOVED", "MESSAGE"], &rows)?;
+        let rows = report.sync_history.iter().map(sync_row);
+        output::Table::new(&["SYNC", "BY", "STARTED", "STATUS", "ADDED", "REMOVED", "MESSAGE"], rows)
+            .keep_blanks()
+            .print()?;
     }
     report.audit.as_ref().map_or(Ok(()), print_audit)
 }
@@ -180,9 +169,7 @@ fn print_audit(audit: &AuditReport) -> Result<()> {
     for table in report_page::tables(audit) {
         output::line(format_args!("\n{}", table.title))?;
         let header: Vec<String> = table.head.iter().map(|name| name.to_uppercase()).collect();
-        let rows: Vec<Vec<String>> =
-            table.rows.iter().map(|row| row.iter().map(|cell| sanitize(cell)).collect()).collect();
-        output::table(&header.iter().map(String::as_str).collect::<Vec<_>>(), &rows)?;
+        output::table(&header.iter().map(String::as_str).collect::<Vec<_>>(), &table.rows)?;
     }
     Ok(())
 }
@@ -200,10 +187,10 @@ fn print_stats(stats: &Stats) -> Result<()> {
         row("Bloom filter hits", filter.hits, filter.hit_rate),
         row("Bloom filter false positives", filter.false_hits, filter.false_positive_rate),
     ]);
-    output::table(&["WHAT", "COUNT", "SHARE"], &rows)?;
+    output::Table::new(&["WHAT", "COUNT", "SHARE"], rows).keep_blanks().print()?;
     output::line("")?;
-    let rows: Vec<Vec<String>> = stats.lists.iter().map(list_row).collect();
-    output::table(&["LIST", "TYPE", "STATE", "NUMBERS", "VERSION", "OLDEST DATE", "LAST SYNC", "NEXT SYNC"], &rows)
+    let rows = stats.lists.iter().map(list_row);
+    output::table(&["LIST", "TYPE", "STATE", "NUMBERS", "VERSION", "OLDEST DATE", "LAST SYNC", "NEXT SYNC"], rows)
 }
 
 fn row(label: &str, count: u64, fraction: Option<f64>) -> Vec<String> {

@@ -2,13 +2,13 @@
 
 use std::process::ExitCode;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
+use dnc_client::Client;
 use dnc_proto::v1::{ListReviewsRequest, ResolveReviewsRequest, Review};
 
 use super::pages::PagingArgs;
-use super::{connect, sanitize, user_error};
-use crate::args::{ClientArgs, OutputFormat};
-use crate::output;
+use crate::args::ClientArgs;
+use crate::{call_and_print, connect, output};
 
 /// Arguments of `dnc review`.
 #[derive(clap::Args)]
@@ -72,26 +72,26 @@ fn print_table(reviews: &[Review]) -> Result<()> {
     }
     let row = |review: &Review| {
         let text = if review.text.is_empty() { "(no readable text)" } else { &review.text };
-        [&review.received_at, &review.phone_number, &review.review_id, text].map(sanitize).into()
+        [&review.received_at, &review.phone_number, &review.review_id, text].map(String::from)
     };
-    output::table(&["RECEIVED", "NUMBER", "ID", "TEXT"], &reviews.iter().map(row).collect::<Vec<_>>())
+    output::table(&["RECEIVED", "NUMBER", "ID", "TEXT"], reviews.iter().map(row))
 }
 
 impl DecisionArgs {
     async fn resolve(self, is_opt_out: bool) -> Result<()> {
-        let client = connect(&self.client_args)?;
         let request =
             ResolveReviewsRequest { phone_number: self.number, review_ids: self.id, reviewed_by: self.reviewed_by };
-        let response =
-            if is_opt_out { client.confirm_reviews(request).await } else { client.dismiss_reviews(request).await };
-        let response = response.map_err(user_error).context("failed to resolve the review")?;
-        match self.client_args.output {
-            OutputFormat::Json | OutputFormat::Jsonl => output::json(&response),
-            OutputFormat::Text if is_opt_out => output::line(format_args!("{} has opted out", response.phone_number)),
-            OutputFormat::Text => output::line(format_args!(
-                "dismissed; other opt-outs and lists may still apply to {}",
-                response.phone_number
-            )),
-        }
+        let send = async |client: &Client| {
+            if is_opt_out { client.confirm_reviews(request).await } else { client.dismiss_reviews(request).await }
+        };
+        call_and_print(&self.client_args, "failed to resolve the review", send, |response| {
+            let number = &response.phone_number;
+            if is_opt_out {
+                output::line(format_args!("{number} has opted out"))
+            } else {
+                output::line(format_args!("dismissed; other opt-outs and lists may still apply to {number}"))
+            }
+        })
+        .await
     }
 }

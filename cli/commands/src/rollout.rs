@@ -3,12 +3,13 @@
 
 use std::process::ExitCode;
 
-use anyhow::{Context, Result};
-use dnc_proto::v1::{RegistryRollout, Rollout, SetRolloutRequest};
+use anyhow::Result;
+use dnc_client::Client;
+use dnc_proto::v1::{RegistryRollout, RegistryStage, Rollout, SetRolloutRequest};
 
-use super::{connect, user_error};
-use crate::args::{ClientArgs, OutputFormat};
+use crate::args::ClientArgs;
 use crate::output::{self, thousands};
+use crate::{call_and_print, call_and_print_list};
 
 /// Arguments of `dnc rollout`.
 #[derive(clap::Args)]
@@ -43,34 +44,32 @@ pub fn run(args: RolloutArgs) -> crate::CommandFuture {
     Box::pin(async move {
         match args.command {
             Command::Status { days, client_args } => {
-                let rollout = connect(&client_args)?
-                    .rollout(days)
-                    .await
-                    .map_err(user_error)
-                    .context("failed to read the rollout")?;
-                match client_args.output {
-                    OutputFormat::Text => print_status(&rollout),
-                    format => output::list(format, &rollout, &rollout.registries),
-                }
+                let send = async |client: &Client| client.rollout(days).await;
+                call_and_print_list(
+                    &client_args,
+                    "failed to read the rollout",
+                    send,
+                    |rollout| &rollout.registries,
+                    print_status,
+                )
+                .await
             }
             Command::Set { registry, stage, client_args } => {
-                let updated = connect(&client_args)?.set_rollout(SetRolloutRequest { registry, stage }).await;
-                let updated = updated.map_err(user_error).context("failed to set the stage")?;
-                let effect = match updated.stage.as_str() {
-                    "enforce" | "100" => "blocks all calls".into(),
-                    "shadow" => "blocks NO calls".into(),
-                    percent => format!("blocks only {percent}% of calls"),
-                };
-                match client_args.output {
-                    OutputFormat::Json | OutputFormat::Jsonl => output::json(&updated),
-                    OutputFormat::Text => {
-                        output::line(format_args!("the gate {effect} to numbers that only {} lists", updated.registry))
-                    }
-                }
+                let send = async |client: &Client| client.set_rollout(SetRolloutRequest { registry, stage }).await;
+                call_and_print(&client_args, "failed to set the stage", send, print_stage).await
             }
         }?;
         Ok(ExitCode::SUCCESS)
     })
+}
+
+fn print_stage(updated: &RegistryStage) -> Result<()> {
+    let effect = match updated.stage.as_str() {
+        "enforce" | "100" => "blocks all calls".into(),
+        "shadow" => "blocks NO calls".into(),
+        percent => format!("blocks only {percent}% of calls"),
+    };
+    output::line(format_args!("the gate {effect} to numbers that only {} lists", updated.registry))
 }
 
 fn print_status(rollout: &Rollout) -> Result<()> {
@@ -80,10 +79,7 @@ fn print_status(rollout: &Rollout) -> Result<()> {
         "tenant {tenant}, calls since {since}: {clear} clear, {blocked} blocked, {allowed} allowed by a rollout\n"
     ))?;
     let row = |entry: &RegistryRollout| vec![entry.registry.clone(), entry.stage.clone(), thousands(entry.let_pass)];
-    output::table(
-        &["REGISTRY", "STAGE", "WOULD HAVE BLOCKED"],
-        &rollout.registries.iter().map(row).collect::<Vec<_>>(),
-    )?;
+    output::table(&["REGISTRY", "STAGE", "WOULD HAVE BLOCKED"], rollout.registries.iter().map(row))?;
     if rollout.let_pass > 0 {
         output::note("for the allowed calls, see the call_let_pass records in `dnc audit search --kind changes`");
     }

@@ -2,13 +2,13 @@
 
 use std::process::ExitCode;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use clap::{Subcommand, ValueEnum};
+use dnc_client::Client;
 use dnc_proto::v1::{AddRuleRequest, Rule};
 
-use super::user_error;
-use crate::args::{ClientArgs, OutputFormat};
-use crate::output;
+use crate::args::ClientArgs;
+use crate::{call_and_print, call_and_print_list, output};
 
 /// Arguments of `dnc rule`.
 #[derive(clap::Args)]
@@ -84,7 +84,6 @@ pub fn run(args: RuleArgs) -> crate::CommandFuture {
 }
 
 async fn add(args: AddArgs) -> Result<()> {
-    let client = super::connect(&args.client_args)?;
     let request = AddRuleRequest {
         r#type: args.kind.as_str().into(),
         pattern: args.pattern,
@@ -93,54 +92,44 @@ async fn add(args: AddArgs) -> Result<()> {
         global: args.global,
         request_id: args.request_id,
     };
-    let rule = client.add_rule(request).await.map_err(user_error).context("failed to add the rule")?;
-    match args.client_args.output {
-        OutputFormat::Json | OutputFormat::Jsonl => output::json(&rule),
-        OutputFormat::Text => {
-            output::line(format_args!("rule {} is in force for {}", rule.id, applies_to(&rule)))?;
-            match rule.examples.as_slice() {
-                [] => Ok(()),
-                [only] => output::line(format_args!("it blocks only {only}")),
-                examples => output::line(format_args!("it blocks numbers such as {}", examples.join(" and "))),
-            }
+    let send = async |client: &Client| client.add_rule(request).await;
+    call_and_print(&args.client_args, "failed to add the rule", send, |rule| {
+        output::line(format_args!("rule {} is in force for {}", rule.id, applies_to(rule)))?;
+        match rule.examples.as_slice() {
+            [] => Ok(()),
+            [only] => output::line(format_args!("it blocks only {only}")),
+            examples => output::line(format_args!("it blocks numbers such as {}", examples.join(" and "))),
         }
-    }
+    })
+    .await
 }
 
 async fn list(kind: Option<PatternKind>, client_args: &ClientArgs) -> Result<()> {
-    let client = super::connect(client_args)?;
-    let response = client
-        .list_rules(kind.map_or("", PatternKind::as_str))
-        .await
-        .map_err(user_error)
-        .context("failed to list the rules")?;
-    match client_args.output {
-        OutputFormat::Json | OutputFormat::Jsonl => output::list(client_args.output, &response, &response.rules),
-        OutputFormat::Text => {
-            let row = |rule: &Rule| {
-                vec![
-                    rule.id.clone(),
-                    rule.r#type.clone(),
-                    rule.pattern.clone(),
-                    applies_to(rule),
-                    rule.author.clone(),
-                    rule.description.clone(),
-                ]
-            };
-            let rows: Vec<_> = response.rules.iter().map(row).collect();
-            output::table(&["ID", "TYPE", "PATTERN", "APPLIES TO", "AUTHOR", "DESCRIPTION"], &rows)
-        }
-    }
+    let send = async |client: &Client| client.list_rules(kind.map_or("", PatternKind::as_str)).await;
+    call_and_print_list(
+        client_args,
+        "failed to list the rules",
+        send,
+        |list| &list.rules,
+        |list| print_table(&list.rules),
+    )
+    .await
+}
+
+fn print_table(rules: &[Rule]) -> Result<()> {
+    let row = |rule: &Rule| {
+        [&rule.id, &rule.r#type, &rule.pattern, &applies_to(rule), &rule.author, &rule.description].map(String::from)
+    };
+    let header = ["ID", "TYPE", "PATTERN", "APPLIES TO", "AUTHOR", "DESCRIPTION"];
+    output::Table::new(&header, rules.iter().map(row)).keep_blanks().print()
 }
 
 async fn remove(id: &str, client_args: &ClientArgs) -> Result<()> {
-    let client = super::connect(client_args)?;
-    let removed = client.remove_rule(id).await.map_err(user_error).context("failed to remove the rule")?;
-    let rule = removed.rule.unwrap_or_default();
-    match client_args.output {
-        OutputFormat::Json | OutputFormat::Jsonl => output::json(&rule),
-        OutputFormat::Text => output::line(format_args!("rule {} ({} {}) removed", rule.id, rule.r#type, rule.pattern)),
-    }
+    let send = async |client: &Client| Ok(client.remove_rule(id).await?.rule.unwrap_or_default());
+    call_and_print(client_args, "failed to remove the rule", send, |rule| {
+        output::line(format_args!("rule {} ({} {}) removed", rule.id, rule.r#type, rule.pattern))
+    })
+    .await
 }
 
 fn applies_to(rule: &Rule) -> String {

@@ -13,9 +13,8 @@ use jiff::Timestamp;
 use tokio::time::Instant;
 
 use super::registry::FileFlags;
-use super::user_error;
-use crate::args::{ClientArgs, OutputFormat};
-use crate::output;
+use crate::args::ClientArgs;
+use crate::{UserContext, connect, output};
 
 /// The exit code when a sync did not start, failed, or is held until it is forced.
 const EXIT_INCOMPLETE: u8 = 1;
@@ -51,17 +50,11 @@ pub struct SyncArgs {
 /// Starts the syncs, or prints the history with `--history`.
 pub fn run(args: SyncArgs) -> crate::CommandFuture {
     Box::pin(async move {
-        let client = super::connect(&args.client_args)?;
+        let client = connect(&args.client_args)?;
         if args.history {
             let registry = args.registry.context("--history needs a registry name")?;
-            let response =
-                client.list_syncs(&registry, 0).await.map_err(user_error).context("failed to list the syncs")?;
-            match args.client_args.output {
-                OutputFormat::Json | OutputFormat::Jsonl => {
-                    output::list(args.client_args.output, &response, &response.syncs)?
-                }
-                OutputFormat::Text => print_history(&response)?,
-            }
+            let response = client.list_syncs(&registry, 0).await.user_context("failed to list the syncs")?;
+            args.client_args.output.print_list(&response, &response.syncs, print_history)?;
             return Ok(ExitCode::SUCCESS);
         }
         ensure!(args.registry.is_some() || args.kind.is_some(), "specify a registry, or a registry type with --type");
@@ -70,7 +63,7 @@ pub fn run(args: SyncArgs) -> crate::CommandFuture {
                 args.registry.clone().context("--file-names and --covers need a registry name, not --type")?;
             let request =
                 UpdateRegistryRequest { registry, settings: Some(settings), ..UpdateRegistryRequest::default() };
-            client.update_registry(request).await.map_err(user_error).context("failed to update the registry")?;
+            client.update_registry(request).await.user_context("failed to update the registry")?;
         }
         let request = StartSyncRequest {
             registry: args.registry.unwrap_or_default(),
@@ -78,17 +71,14 @@ pub fn run(args: SyncArgs) -> crate::CommandFuture {
             jurisdiction: args.jurisdiction.unwrap_or_default(),
             wait_ms: 0,
         };
-        let mut response = client.start_sync(request).await.map_err(user_error).context("failed to start the sync")?;
+        let mut response = client.start_sync(request).await.user_context("failed to start the sync")?;
         let deadline = Instant::now() + Duration::from_secs(args.timeout_s);
         if args.wait {
             for started in response.started.iter_mut().filter(|started| !started.sync_id.is_empty()) {
                 started.ended = Some(wait_for_sync(&client, started, deadline).await?);
             }
         }
-        match args.client_args.output {
-            OutputFormat::Json | OutputFormat::Jsonl => output::json(&response)?,
-            OutputFormat::Text => response.started.iter().try_for_each(print_status)?,
-        }
+        args.client_args.output.print(&response, |response| response.started.iter().try_for_each(print_status))?;
         let succeeded = |started: &StartedSync| match &started.ended {
             Some(record) => matches!(record.outcome.as_str(), "done" | "skipped"),
             None => started.error.is_empty(),
@@ -186,7 +176,8 @@ fn print_history(response: &ListSyncsResponse) -> Result<()> {
             ]
         })
         .collect();
-    output::table(&["STARTED", "BY", "STATUS", "VERSION", "ADDED", "REMOVED", "UNCHANGED", "MESSAGE"], &rows)
+    let header = ["STARTED", "BY", "STATUS", "VERSION", "ADDED", "REMOVED", "UNCHANGED", "MESSAGE"];
+    output::Table::new(&header, rows).keep_blanks().print()
 }
 
 fn format_time(timestamp: &Option<prost_types::Timestamp>) -> String {

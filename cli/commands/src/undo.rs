@@ -3,12 +3,13 @@
 
 use std::process::ExitCode;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
+use dnc_client::Client;
 use dnc_core::base::digits::thousands;
 use dnc_proto::v1::{DismissCallRowsRequest, UndoImportRequest, UndoResult, UndoSuppressionRequest};
 
-use crate::args::{ClientArgs, OutputFormat};
-use crate::{connect, output, user_error};
+use crate::args::ClientArgs;
+use crate::{call_and_print, output};
 
 #[derive(clap::Args)]
 pub struct UndoImportArgs {
@@ -69,7 +70,8 @@ pub struct DismissRowsArgs {
 
 impl DismissRowsArgs {
     pub async fn run(self) -> Result<ExitCode> {
-        let (notes, has_request) = (self.notes, self.request.is_some());
+        let notes = self.notes;
+        let has_request = self.request.is_some();
         let request = DismissCallRowsRequest {
             import_id: self.id,
             reason: self.reason,
@@ -78,16 +80,17 @@ impl DismissRowsArgs {
             request: self.request.unwrap_or_default(),
             called_at: self.called_at.unwrap_or_default(),
         };
-        let result = connect(&self.client_args)?.dismiss_call_rows(request).await;
-        let result = result.map_err(user_error).context("failed to dismiss the rows")?;
-        match self.client_args.output {
-            OutputFormat::Text if has_request => {
-                output::line("dismissal recorded; `dnc report` shows the requests that remain")?
+        let send = async |client: &Client| client.dismiss_call_rows(request).await;
+        call_and_print(&self.client_args, "failed to dismiss the rows", send, |result| {
+            if has_request {
+                output::line("dismissal recorded; `dnc report` shows the requests that remain")
+            } else if notes {
+                output::line("the notes of this log are confirmed as read")
+            } else {
+                output::line(format_args!("rows dismissed: {}", thousands(result.rows_dismissed)))
             }
-            OutputFormat::Text if notes => output::line("the notes of this log are confirmed as read")?,
-            OutputFormat::Text => output::line(format_args!("rows dismissed: {}", thousands(result.rows_dismissed)))?,
-            _ => output::json(&result)?,
-        }
+        })
+        .await?;
         Ok(ExitCode::SUCCESS)
     }
 }
@@ -96,8 +99,9 @@ impl UndoImportArgs {
     pub async fn run(self) -> Result<ExitCode> {
         let UndoFlags { reason, undone_by, dry_run, client_args } = self.flags;
         let request = UndoImportRequest { import_id: self.id, reason: reason.unwrap_or_default(), undone_by, dry_run };
-        let result = connect(&client_args)?.undo_import(request).await;
-        print(&result.map_err(user_error).context("failed to undo the import")?, client_args.output)
+        let send = async |client: &Client| client.undo_import(request).await;
+        call_and_print(&client_args, "failed to undo the import", send, print_result).await?;
+        Ok(ExitCode::SUCCESS)
     }
 }
 
@@ -106,15 +110,13 @@ impl UndoOptOutArgs {
         let UndoFlags { reason, undone_by, dry_run, client_args } = self.flags;
         let (suppression_id, reason) = (self.entry.unwrap_or_default(), reason.unwrap_or_default());
         let request = UndoSuppressionRequest { phone_number: self.number, suppression_id, reason, undone_by, dry_run };
-        let result = connect(&client_args)?.undo_suppression(request).await;
-        print(&result.map_err(user_error).context("failed to undo the opt-out")?, client_args.output)
+        let send = async |client: &Client| client.undo_suppression(request).await;
+        call_and_print(&client_args, "failed to undo the opt-out", send, print_result).await?;
+        Ok(ExitCode::SUCCESS)
     }
 }
 
-fn print(result: &UndoResult, format: OutputFormat) -> Result<ExitCode> {
-    if !matches!(format, OutputFormat::Text) {
-        return output::json(result).map(|()| ExitCode::SUCCESS);
-    }
+fn print_result(result: &UndoResult) -> Result<()> {
     let is_empty =
         result.opt_outs_undone + result.answers_undone + result.exemptions_undone + result.exemptions_restored == 0
             && result
@@ -138,5 +140,5 @@ fn print(result: &UndoResult, format: OutputFormat) -> Result<ExitCode> {
     ];
     output::fields(counts.into_iter().filter(|(_, count)| *count > 0).map(|(name, count)| (name, thousands(count))))?;
     result.diagnostics.iter().for_each(output::note);
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }

@@ -2,13 +2,14 @@
 
 use std::process::ExitCode;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use clap::{Subcommand, ValueEnum};
+use dnc_client::Client;
 use dnc_proto::v1;
 
-use crate::args::{ClientArgs, OutputFormat};
+use crate::args::ClientArgs;
 use crate::key::RoleArg;
-use crate::{connect, output, user_error};
+use crate::{call_and_print, call_and_print_list, output};
 
 /// Arguments of `dnc user`.
 #[derive(clap::Args)]
@@ -56,15 +57,8 @@ pub fn run(args: UserArgs) -> crate::CommandFuture {
     Box::pin(async move {
         match args.command {
             UserCommand::Invite(args) => invite(args).await?,
-            UserCommand::List { client_args } => {
-                let list = connect(&client_args)?.list_users().await;
-                print(&list.map_err(user_error).context("failed to list the users")?, client_args.output)?;
-            }
-            UserCommand::Disable { name, client_args } => {
-                let user = connect(&client_args)?.disable_user(v1::DisableUserRequest { name }).await;
-                let users = vec![user.map_err(user_error).context("failed to disable the user")?];
-                print(&v1::UserList { users }, client_args.output)?;
-            }
+            UserCommand::List { client_args } => list(&client_args).await?,
+            UserCommand::Disable { name, client_args } => disable(name, &client_args).await?,
         }
         Ok(ExitCode::SUCCESS)
     })
@@ -72,25 +66,32 @@ pub fn run(args: UserArgs) -> crate::CommandFuture {
 
 async fn invite(InviteArgs { name, role, cluster_wide, existing, client_args }: InviteArgs) -> Result<()> {
     let role = role.to_possible_value().expect("clap skips no role").get_name().into();
-    let result = connect(&client_args)?.invite_user(v1::InviteUserRequest { name, role, cluster_wide, existing }).await;
-    let invitation = result.map_err(user_error).context("failed to invite the user")?;
-    let v1::Invitation { link, expires_at, .. } = &invitation;
-    match client_args.output {
-        OutputFormat::Text => output::line(format_args!(
-            "append this to the console's address; it works once, until {expires_at}:\n{link}"
-        )),
-        _ => output::json(&invitation),
-    }
+    let request = v1::InviteUserRequest { name, role, cluster_wide, existing };
+    let send = async |client: &Client| client.invite_user(request).await;
+    call_and_print(&client_args, "failed to invite the user", send, print_invitation).await
 }
 
-fn print(list: &v1::UserList, format: OutputFormat) -> Result<()> {
-    let row = |v1::User { name, tenant, role, state }| {
-        vec![name, role, if tenant.is_empty() { "(all)".into() } else { tenant }, state]
+async fn list(client_args: &ClientArgs) -> Result<()> {
+    call_and_print_list(client_args, "failed to list the users", Client::list_users, |list| &list.users, print_table)
+        .await
+}
+
+async fn disable(name: String, client_args: &ClientArgs) -> Result<()> {
+    let send = async |client: &Client| {
+        let user = client.disable_user(v1::DisableUserRequest { name }).await?;
+        Ok(v1::UserList { users: vec![user] })
     };
-    match format {
-        OutputFormat::Text => {
-            output::table(&["NAME", "ROLE", "TENANT", "STATE"], &Vec::from_iter(list.users.iter().cloned().map(row)))
-        }
-        _ => output::list(format, list, &list.users),
-    }
+    call_and_print_list(client_args, "failed to disable the user", send, |list| &list.users, print_table).await
+}
+
+fn print_invitation(v1::Invitation { link, expires_at, .. }: &v1::Invitation) -> Result<()> {
+    output::line(format_args!("append this to the console's address; it works once, until {expires_at}:\n{link}"))
+}
+
+fn print_table(list: &v1::UserList) -> Result<()> {
+    let rows = list.users.iter().map(|v1::User { name, tenant, role, state }| {
+        let tenant = if tenant.is_empty() { "(all)" } else { tenant.as_str() };
+        [name.as_str(), role, tenant, state]
+    });
+    output::table(&["NAME", "ROLE", "TENANT", "STATE"], rows)
 }

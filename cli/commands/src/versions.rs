@@ -6,7 +6,7 @@
 
 use std::process::ExitCode;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Result, bail};
 use clap::Subcommand;
 use dnc_client::{Client, Error};
 use dnc_proto::v1::{
@@ -15,9 +15,8 @@ use dnc_proto::v1::{
 };
 use jiff::Timestamp;
 
-use super::user_error;
-use crate::args::{ClientArgs, OutputFormat};
-use crate::output;
+use crate::args::ClientArgs;
+use crate::{UserContext, call_and_print, connect, output};
 
 /// Limits the area rows, and also the failed safety checks, that are printed.
 const MAX_AREAS_SHOWN: usize = 50;
@@ -66,43 +65,33 @@ pub enum VersionCommand {
 pub async fn run(command: VersionCommand) -> Result<ExitCode> {
     match command {
         VersionCommand::Versions { name, client_args } => {
-            let versions = list(&super::connect(&client_args)?, name).await?;
-            match client_args.output {
-                OutputFormat::Json | OutputFormat::Jsonl => {
-                    output::list(client_args.output, &versions, &versions.versions)?
-                }
-                OutputFormat::Text => print_table(&versions)?,
-            }
+            let versions = list(&connect(&client_args)?, name).await?;
+            client_args.output.print_list(&versions, &versions.versions, print_table)?;
         }
         VersionCommand::Activate { name, version, force, client_args } => {
             let request = ActivateVersionRequest { registry: name, version, force };
-            let response = super::connect(&client_args)?.activate_version(request).await;
-            let response = response
-                .inspect_err(print_failure_details)
-                .map_err(user_error)
-                .context("failed to activate the version")?;
-            print_activation(&response, client_args.output)?;
+            let send =
+                async |client: &Client| client.activate_version(request).await.inspect_err(print_failure_details);
+            call_and_print(&client_args, "failed to activate the version", send, print_activation).await?;
         }
         VersionCommand::Discard { name, version, client_args } => {
             let request = DiscardVersionRequest { registry: name.clone(), version };
-            let response = super::connect(&client_args)?.discard_version(request).await;
-            let response = response.map_err(user_error).context("failed to discard the version")?;
-            match client_args.output {
-                OutputFormat::Json | OutputFormat::Jsonl => output::json(&response)?,
-                OutputFormat::Text => output::line(format_args!("version {version} of {name} is discarded"))?,
-            }
+            let send = async |client: &Client| client.discard_version(request).await;
+            call_and_print(&client_args, "failed to discard the version", send, |_| {
+                output::line(format_args!("version {version} of {name} is discarded"))
+            })
+            .await?;
         }
         VersionCommand::Rollback { name, client_args } => {
-            let client = super::connect(&client_args)?;
+            let client = connect(&client_args)?;
             let versions = list(&client, name.clone()).await?;
             let Some(active) = versions.versions.iter().find(|version| version.state == "active") else {
                 bail!("registry {name} has no active version");
             };
             // Specify the active version, so that a retry does not roll back twice.
             let request = RollbackRegistryRequest { registry: name, from: active.id };
-            let response =
-                client.rollback_registry(request).await.map_err(user_error).context("failed to roll back")?;
-            print_activation(&response, client_args.output)?;
+            let response = client.rollback_registry(request).await.user_context("failed to roll back")?;
+            client_args.output.print(&response, print_activation)?;
         }
     }
     Ok(ExitCode::SUCCESS)
@@ -144,7 +133,8 @@ pub fn print_area_changes(areas: &[AreaChange]) -> Result<()> {
             ]
         })
         .collect();
-    output::table(&["AREA", "BEFORE", "AFTER", "REMOVED", "CHANGE", "SAFETY CHECK"], &rows)?;
+    let header = ["AREA", "BEFORE", "AFTER", "REMOVED", "CHANGE", "SAFETY CHECK"];
+    output::Table::new(&header, rows).keep_blanks().print()?;
     match per_area.len().saturating_sub(MAX_AREAS_SHOWN) {
         0 => Ok(()),
         more => output::line(format_args!("and {more} more areas")),
@@ -152,28 +142,19 @@ pub fn print_area_changes(areas: &[AreaChange]) -> Result<()> {
 }
 
 async fn list(client: &Client, registry: String) -> Result<ListVersionsResponse> {
-    client
-        .list_versions(ListVersionsRequest { registry })
-        .await
-        .map_err(user_error)
-        .context("failed to list the versions")
+    client.list_versions(ListVersionsRequest { registry }).await.user_context("failed to list the versions")
 }
 
-fn print_activation(response: &ActivateVersionResponse, format: OutputFormat) -> Result<()> {
-    match format {
-        OutputFormat::Json | OutputFormat::Jsonl => output::json(response),
-        OutputFormat::Text => {
-            output::line(format_args!(
-                "{} version {} is active as of revision {}: {} numbers",
-                response.registry,
-                response.version,
-                response.revision,
-                output::thousands(response.numbers)
-            ))?;
-            crate::advice::notes(&response.diagnostics, &response.notes).iter().for_each(output::note);
-            Ok(())
-        }
-    }
+fn print_activation(response: &ActivateVersionResponse) -> Result<()> {
+    output::line(format_args!(
+        "{} version {} is active as of revision {}: {} numbers",
+        response.registry,
+        response.version,
+        response.revision,
+        output::thousands(response.numbers)
+    ))?;
+    crate::advice::notes(&response.diagnostics, &response.notes).iter().for_each(output::note);
+    Ok(())
 }
 
 fn print_table(response: &ListVersionsResponse) -> Result<()> {
@@ -193,9 +174,9 @@ fn print_table(response: &ListVersionsResponse) -> Result<()> {
             or_dash(version.list_date.clone()),
         ]
     };
-    let rows: Vec<_> = response.versions.iter().map(row).collect();
+    let rows = response.versions.iter().map(row);
     let header = ["VERSION", "STATE", "FROM", "STARTED", "NUMBERS", "ADDED", "REMOVED", "AREAS", "OLDEST LIST"];
-    output::table(&header, &rows)?;
+    output::Table::new(&header, rows).keep_blanks().print()?;
     for version in response.versions.iter().filter(|version| version.state == "held") {
         for objection in &version.objections {
             output::line(format_args!("version {} is held: {}", version.id, objection.message))?;

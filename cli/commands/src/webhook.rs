@@ -9,15 +9,16 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
+use dnc_client::Client;
 use dnc_proto::v1::{
     CreateWebhookRequest, CreatedWebhook, DeliveryLog, GenericSettings, ListDeliveriesRequest, ReplayEventsRequest,
     ResyncWebhookRequest, SkipEventsRequest, TestWebhookRequest, UpdateWebhookRequest, VicidialSettings, Webhook,
 };
 
 use super::events::EventFilterArgs;
-use super::{connect, sanitize, user_error};
-use crate::args::{ClientArgs, OutputFormat};
+use crate::args::ClientArgs;
 use crate::output::{self, thousands};
+use crate::{call, call_and_print, call_and_print_list, sanitize};
 
 /// Arguments of `dnc webhook`.
 #[derive(clap::Args)]
@@ -277,55 +278,32 @@ pub fn run(args: WebhookArgs) -> crate::CommandFuture {
                     .await
             }
             Command::Log(WebhookNameArgs { name, client_args }) => {
-                let log = connect(&client_args)?.list_deliveries(ListDeliveriesRequest { name }).await;
-                let log = log.map_err(user_error).context("failed to read the delivery log")?;
-                if client_args.output == OutputFormat::Text { print_log(&log) } else { output::json(&log) }
+                let send = async |client: &Client| client.list_deliveries(ListDeliveriesRequest { name }).await;
+                call_and_print(&client_args, "failed to read the delivery log", send, print_log).await
             }
-            Command::Skip { webhook, event_ids, all_parked } => {
-                let result = connect(&webhook.client_args)?
-                    .skip_events(SkipEventsRequest { name: webhook.name.clone(), event_ids, all_parked })
-                    .await;
-                webhook.print_confirmation(
-                    &result.map_err(user_error).context("failed to skip the events")?,
-                    "the events are skipped",
-                )
+            Command::Skip { webhook: WebhookNameArgs { name, client_args }, event_ids, all_parked } => {
+                let send =
+                    async |client: &Client| client.skip_events(SkipEventsRequest { name, event_ids, all_parked }).await;
+                let print = |webhook: &Webhook| print_confirmation(webhook, "the events are skipped");
+                call_and_print(&client_args, "failed to skip the events", send, print).await
             }
-            Command::Replay { webhook, since } => {
+            Command::Replay { webhook: WebhookNameArgs { name, client_args }, since } => {
                 let start_time = since
                     .parse::<jiff::SignedDuration>()
                     .ok()
                     .and_then(|ago| dnc_clock::timestamp().checked_sub(ago.abs()).ok());
-                let request = ReplayEventsRequest {
-                    name: webhook.name.clone(),
-                    since: start_time.map_or(since, |time| time.to_string()),
-                };
-                let result = connect(&webhook.client_args)?.replay_events(request).await;
-                webhook.print_confirmation(
-                    &result.map_err(user_error).context("failed to start the replay")?,
-                    "the replay has started",
-                )
+                let since = start_time.map_or(since, |time| time.to_string());
+                let send = async |client: &Client| client.replay_events(ReplayEventsRequest { name, since }).await;
+                let print = |webhook: &Webhook| print_confirmation(webhook, "the replay has started");
+                call_and_print(&client_args, "failed to start the replay", send, print).await
             }
-            Command::Resync(webhook) => {
-                let result = connect(&webhook.client_args)?
-                    .resync_webhook(ResyncWebhookRequest { name: webhook.name.clone() })
-                    .await;
-                webhook.print_confirmation(
-                    &result.map_err(user_error).context("failed to start the resync")?,
-                    "the resync has started",
-                )
+            Command::Resync(WebhookNameArgs { name, client_args }) => {
+                let send = async |client: &Client| client.resync_webhook(ResyncWebhookRequest { name }).await;
+                let print = |webhook: &Webhook| print_confirmation(webhook, "the resync has started");
+                call_and_print(&client_args, "failed to start the resync", send, print).await
             }
             Command::Test(webhook) => return webhook.test().await,
-            Command::Remove(WebhookNameArgs { name, client_args }) => {
-                connect(&client_args)?
-                    .delete_webhook(name.clone())
-                    .await
-                    .map_err(user_error)
-                    .context("failed to delete the webhook")?;
-                match client_args.output {
-                    OutputFormat::Json | OutputFormat::Jsonl => output::json(&serde_json::json!({ "deleted": name })),
-                    OutputFormat::Text => output::line(format_args!("webhook {name} is deleted")),
-                }
-            }
+            Command::Remove(webhook) => webhook.remove().await,
         }?;
         Ok(ExitCode::SUCCESS)
     })
@@ -340,12 +318,16 @@ fn read_secret(file: &Path) -> Result<String> {
 }
 
 async fn list(client_args: &ClientArgs) -> Result<()> {
-    let response = connect(client_args)?.webhooks().await.map_err(user_error).context("failed to list the webhooks")?;
-    match client_args.output {
-        OutputFormat::Json | OutputFormat::Jsonl => output::list(client_args.output, &response, &response.webhooks),
-        OutputFormat::Text if response.webhooks.is_empty() => output::line("no webhooks"),
-        OutputFormat::Text => print_table(&response.webhooks),
-    }
+    call_and_print_list(
+        client_args,
+        "failed to list the webhooks",
+        Client::webhooks,
+        |list| &list.webhooks,
+        |list| {
+            if list.webhooks.is_empty() { output::line("no webhooks") } else { print_table(&list.webhooks) }
+        },
+    )
+    .await
 }
 
 fn print_table(webhooks: &[Webhook]) -> Result<()> {
@@ -354,11 +336,12 @@ fn print_table(webhooks: &[Webhook]) -> Result<()> {
         let [delivered, backlog, parked] = [webhook.delivered, webhook.backlog, webhook.parked]
             .map(|count| if webhook.path.is_empty() { thousands(count) } else { String::new() });
         [&webhook.name, &webhook.kind, url, &webhook.state, &delivered, &backlog, &parked, &webhook.problem]
-            .map(|text| sanitize(text))
-            .into()
+            .map(String::from)
     };
-    let rows: Vec<_> = webhooks.iter().map(row).collect();
-    output::table(&["NAME", "KIND", "URL", "STATE", "DELIVERED", "BACKLOG", "PARKED", "PROBLEM"], &rows)?;
+    output::table(
+        &["NAME", "KIND", "URL", "STATE", "DELIVERED", "BACKLOG", "PARKED", "PROBLEM"],
+        webhooks.iter().map(row),
+    )?;
     webhooks.iter().flat_map(details).try_for_each(output::line)
 }
 
@@ -417,70 +400,67 @@ fn print_log(DeliveryLog { attempts, parked }: &DeliveryLog) -> Result<()> {
             &attempt.duration_ms.to_string(),
             &result,
         ]
-        .map(|text| sanitize(text))
-        .into()
+        .map(String::from)
     });
-    output::table(&["TIME", "EVENT", "TYPE", "NUMBER", "MS", "RESULT"], &rows.collect::<Vec<_>>())?;
+    output::table(&["TIME", "EVENT", "TYPE", "NUMBER", "MS", "RESULT"], rows)?;
     if parked.is_empty() {
         return Ok(());
     }
     let rows = parked.iter().map(|event| {
-        [&event.parked_at, &event.event_id, &event.r#type, &event.phone_number, &event.problem]
-            .map(|text| sanitize(text))
-            .into()
+        [&event.parked_at, &event.event_id, &event.r#type, &event.phone_number, &event.problem].map(String::from)
     });
     output::line("")?;
-    output::table(&["PARKED", "EVENT", "TYPE", "NUMBER", "PROBLEM"], &rows.collect::<Vec<_>>())
+    output::table(&["PARKED", "EVENT", "TYPE", "NUMBER", "PROBLEM"], rows)
+}
+
+fn print_confirmation(webhook: &Webhook, message: &str) -> Result<()> {
+    if webhook.state == "paused" {
+        return output::line("the webhook is paused; this takes effect when you resume it");
+    }
+    output::line(format_args!("{message}; follow the webhook with dnc webhook list"))
+}
+
+fn print_with_secret(response: &CreatedWebhook) -> Result<()> {
+    print_table(response.webhook.as_slice())?;
+    if response.secret.is_empty() {
+        return Ok(());
+    }
+    output::line(format_args!("\nsigning secret, shown only once: {}", response.secret))
 }
 
 // === impl WebhookNameArgs ===
 
 impl WebhookNameArgs {
     async fn create(self, request: CreateWebhookRequest) -> Result<()> {
-        let created = connect(&self.client_args)?
-            .create_webhook(CreateWebhookRequest { name: self.name.clone(), ..request })
-            .await;
-        self.print_with_secret(created.map_err(user_error).context("failed to create the webhook")?)
+        let send =
+            async |client: &Client| client.create_webhook(CreateWebhookRequest { name: self.name, ..request }).await;
+        call_and_print(&self.client_args, "failed to create the webhook", send, print_with_secret).await
     }
 
     async fn update(self, request: UpdateWebhookRequest) -> Result<()> {
-        let updated = connect(&self.client_args)?
-            .update_webhook(UpdateWebhookRequest { name: self.name.clone(), ..request })
-            .await;
-        self.print_with_secret(updated.map_err(user_error).context("failed to update the webhook")?)
+        let send =
+            async |client: &Client| client.update_webhook(UpdateWebhookRequest { name: self.name, ..request }).await;
+        call_and_print(&self.client_args, "failed to update the webhook", send, print_with_secret).await
     }
 
     async fn test(self) -> Result<ExitCode> {
-        let attempt = connect(&self.client_args)?.test_webhook(TestWebhookRequest { name: self.name }).await;
-        let attempt = attempt.map_err(user_error).context("failed to test the webhook")?;
-        match (self.client_args.output, attempt.problem.as_str()) {
-            (OutputFormat::Json | OutputFormat::Jsonl, _) => output::json(&attempt)?,
-            (_, "") => output::line(format_args!(
+        let send = async |client: &Client| client.test_webhook(TestWebhookRequest { name: self.name }).await;
+        let attempt = call(&self.client_args, "failed to test the webhook", send).await?;
+        self.client_args.output.print(&attempt, |attempt| match attempt.problem.as_str() {
+            "" => output::line(format_args!(
                 "the target accepted the event with {} in {} ms",
                 attempt.status, attempt.duration_ms
-            ))?,
-            (_, problem) => output::line(format_args!("the event was not delivered: {}", sanitize(problem)))?,
-        }
+            )),
+            problem => output::line(format_args!("the event was not delivered: {}", sanitize(problem))),
+        })?;
         Ok(if attempt.problem.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
     }
 
-    fn print_confirmation(&self, webhook: &Webhook, message: &str) -> Result<()> {
-        match (self.client_args.output, webhook.state.as_str()) {
-            (OutputFormat::Json | OutputFormat::Jsonl, _) => output::json(webhook),
-            (_, "paused") => output::line("the webhook is paused; this takes effect when you resume it"),
-            _ => output::line(format_args!("{message}; follow the webhook with dnc webhook list")),
-        }
-    }
-
-    fn print_with_secret(&self, response: CreatedWebhook) -> Result<()> {
-        if self.client_args.output != OutputFormat::Text {
-            return output::json(&response);
-        }
-        print_table(response.webhook.as_slice())?;
-        if response.secret.is_empty() {
-            Ok(())
-        } else {
-            output::line(format_args!("\nsigning secret, shown only once: {}", response.secret))
-        }
+    async fn remove(self) -> Result<()> {
+        let Self { name, client_args } = self;
+        let send = async |client: &Client| client.delete_webhook(name.clone()).await;
+        call(&client_args, "failed to delete the webhook", send).await?;
+        let document = serde_json::json!({ "deleted": name });
+        client_args.output.print(&document, |_| output::line(format_args!("webhook {name} is deleted")))
     }
 }

@@ -73,12 +73,10 @@ impl VersionArgs {
     /// Prints the release and its highest feature level, which determines whether this binary can join a cluster.
     pub fn run(&self) -> Result<ExitCode> {
         let build = if IS_OPTIMIZED { "" } else { " (unoptimized build, not for production)" };
-        match self.output {
-            OutputFormat::Text => output::line(format_args!("dnc {VERSION}, feature level {MAX_FEATURE_LEVEL}{build}")),
-            OutputFormat::Json | OutputFormat::Jsonl => {
-                output::json(&json!({ "version": VERSION, "level": MAX_FEATURE_LEVEL, "optimized": IS_OPTIMIZED }))
-            }
-        }?;
+        let document = json!({ "version": VERSION, "level": MAX_FEATURE_LEVEL, "optimized": IS_OPTIMIZED });
+        self.output.print(&document, |_| {
+            output::line(format_args!("dnc {VERSION}, feature level {MAX_FEATURE_LEVEL}{build}"))
+        })?;
         Ok(ExitCode::SUCCESS)
     }
 }

@@ -64,23 +64,18 @@ pub fn run(args: &GenerateListsArgs) -> Result<ExitCode> {
         summary.files.push(name);
     }
     summary.seconds = started.elapsed().as_secs_f64();
-    match args.output {
-        OutputFormat::Json | OutputFormat::Jsonl => output::json(&summary)?,
-        OutputFormat::Text => {
-            let PopulationArgs { numbers, areas, seed } = &args.population;
-            output::line(format_args!(
-                "{} numbers in {} files, {} bytes, in {}",
-                output::thousands(summary.numbers),
-                summary.files.len(),
-                output::thousands(summary.bytes),
-                args.out.display()
-            ))?;
-            output::line(format_args!("load them:     dnc import {}/*.txt", args.out.display()))?;
-            output::line(format_args!(
-                "then measure:  dnc bench --numbers {numbers} --area-codes {areas} --seed {seed}"
-            ))?;
-        }
-    }
+    args.output.print(&summary, |summary| {
+        let PopulationArgs { numbers, areas, seed } = &args.population;
+        output::line(format_args!(
+            "{} numbers in {} files, {} bytes, in {}",
+            output::thousands(summary.numbers),
+            summary.files.len(),
+            output::thousands(summary.bytes),
+            args.out.display()
+        ))?;
+        output::line(format_args!("load them:     dnc import {}/*.txt", args.out.display()))?;
+        output::line(format_args!("then measure:  dnc bench --numbers {numbers} --area-codes {areas} --seed {seed}"))
+    })?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -83,9 +83,10 @@ impl Report {
 
     /// Prints the report as text or JSON.
     pub fn print(&self, format: OutputFormat) -> Result<()> {
-        if format != OutputFormat::Text {
-            return output::json(self);
-        }
+        format.print(self, Self::print_text)
+    }
+
+    fn print_text(&self) -> Result<()> {
         let VerdictCounts { clear, listed, unknown, error, false_clear, listed_elsewhere } = self.verdicts;
         let thousands = output::thousands;
         output::line(format_args!(

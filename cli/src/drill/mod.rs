@@ -16,9 +16,9 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use dnc_backup::BackupOptions;
 use dnc_client::Client;
-use dnc_commands::args::{ClientArgs, OutputFormat};
+use dnc_commands::args::ClientArgs;
 use dnc_commands::backup::BackupProgressBar;
-use dnc_commands::{connect, output, sanitize, shutdown, user_error};
+use dnc_commands::{UserContext, connect, output, sanitize, shutdown, user_error};
 use dnc_proto::v1::{BackupResult, ListBackupsRequest, RestoreBackupRequest};
 use dnc_router::{AuthenticationMode, Options};
 use jiff::Timestamp;
@@ -67,8 +67,7 @@ struct Report {
 impl DrillArgs {
     pub(super) async fn run(self, bar: &BackupProgressBar) -> Result<ExitCode> {
         let running = connect(&self.client)?;
-        let status =
-            running.cluster_status().await.map_err(user_error).context("failed to reach the running cluster")?;
+        let status = running.cluster_status().await.user_context("failed to reach the running cluster")?;
         ensure!(!status.cluster_id.is_empty(), "the running cluster does not report its ID; finish its upgrade first");
         let parent = self.temp_dir.clone().unwrap_or_else(std::env::temp_dir);
         let directory = tempfile::Builder::new()
@@ -88,10 +87,7 @@ impl DrillArgs {
         let shutdown_result = cluster.join().await;
         let Some(report) = report.transpose()? else { bail!("the drill was interrupted") };
         shutdown_result?;
-        match self.client.output {
-            OutputFormat::Json | OutputFormat::Jsonl => output::json(&report)?,
-            OutputFormat::Text => print(&report)?,
-        }
+        self.client.output.print(&report, print)?;
         Ok(if report.passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
     }
 
@@ -144,8 +140,8 @@ impl DrillArgs {
         };
         let started = Instant::now();
         let restore = temporary.restore_backup(request, |progress| bar.update(&progress)).await;
-        let (restore, restore_seconds) =
-            (restore.map_err(user_error).context("failed to restore the backup")?, started.elapsed().as_secs_f64());
+        let restore = restore.user_context("failed to restore the backup")?;
+        let restore_seconds = started.elapsed().as_secs_f64();
         let restored = read(temporary, "temporary").await?;
         let comparisons = restored.compare(&before, &read(running, "running").await?);
         let passed = !is_log_stuck && comparisons.iter().all(Comparison::matches);
@@ -158,7 +154,7 @@ impl DrillArgs {
         let (deadline, mut watermarks) = (Instant::now() + CATCH_UP_TIMEOUT, Vec::<Timestamp>::new());
         while watermarks.len() < 3 {
             let response = temporary.list_backups(ListBackupsRequest { place: self.place.clone() }).await;
-            let logs = response.map_err(user_error).context("failed to list the backups")?.change_logs;
+            let logs = response.user_context("failed to list the backups")?.change_logs;
             let Some(log) = logs.iter().find(|log| log.cluster_id == cluster_id) else {
                 output::warning(
                     "the location has no change log of this cluster, so a restore would lose all later changes",
@@ -182,10 +178,10 @@ fn print(report: &Report) -> Result<()> {
         let counts =
             [comparison.same, comparison.missing, comparison.different, comparison.extra, comparison.changed_meanwhile]
                 .map(output::thousands);
-        std::iter::once(comparison.kind.to_owned()).chain(counts).collect()
+        std::iter::once(comparison.kind.to_owned()).chain(counts)
     };
-    let rows: Vec<Vec<String>> = report.comparisons.iter().map(row).collect();
-    output::table(&["DATA", "SAME", "MISSING", "DIFFERENT", "EXTRA", "CHANGED MEANWHILE"], &rows)?;
+    let rows = report.comparisons.iter().map(row);
+    output::table(&["DATA", "SAME", "MISSING", "DIFFERENT", "EXTRA", "CHANGED MEANWHILE"], rows)?;
     let Report { restore, restore_seconds, .. } = report;
     dnc_commands::advice::notes(&restore.diagnostics, &restore.notes)
         .iter()

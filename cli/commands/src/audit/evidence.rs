@@ -4,14 +4,15 @@
 use std::path::PathBuf;
 
 use anyhow::{Context, Result};
+use dnc_client::Client;
 use dnc_core::number::PhoneNumber;
 use dnc_proto::v1::EvidenceRequest;
 use serde_json::json;
 
 use super::omissions::OmissionWarnings;
-use crate::args::{ClientArgs, OutputFormat};
+use crate::args::ClientArgs;
 use crate::atomic_output::AtomicOutput;
-use crate::{connect, output, user_error};
+use crate::{call, output};
 
 #[derive(clap::Args)]
 pub struct EvidenceArgs {
@@ -41,11 +42,8 @@ impl EvidenceArgs {
         let digits = PhoneNumber::parse(&self.number).map(PhoneNumber::to_u64).unwrap_or_default();
         let (from, until) = (self.from.unwrap_or_default(), self.until.unwrap_or_default());
         let request = EvidenceRequest { phone_number: self.number, from, until, time_zone: self.time_zone };
-        let evidence = connect(&self.client_args)?
-            .evidence(request)
-            .await
-            .map_err(user_error)
-            .context("failed to collect the evidence")?;
+        let send = async |client: &Client| client.evidence(request).await;
+        let evidence = call(&self.client_args, "failed to collect the evidence", send).await?;
         let omissions = OmissionWarnings::default();
         evidence.omissions.iter().for_each(|omission| omissions.add(omission.clone()));
         omissions.finish(self.strict)?;
@@ -66,21 +64,20 @@ impl EvidenceArgs {
             file.write(text.as_bytes())?;
             file.finish()?;
         }
-        let (calls, violations, undetermined) = (evidence.calls, evidence.violations, evidence.undetermined);
-        if self.client_args.output != OutputFormat::Text {
-            return output::json(&json!({
-                "html": html.display().to_string(), "proof": proof.display().to_string(), "calls": calls,
-                "violations": violations, "undetermined": undetermined, "omissions": evidence.omissions,
-                "proof_has_other_numbers": evidence.proof_has_other_numbers, "log_started_at": evidence.log_started_at,
-            }));
-        }
-        output::fields([
-            ("calls", calls.to_string()),
-            ("violations", violations.to_string()),
-            ("cannot be determined", undetermined.to_string()),
-            ("audit log starts", evidence.log_started_at),
-            ("page", html.display().to_string()),
-            ("proof", proof.display().to_string()),
-        ])
+        let document = json!({
+            "html": html.display().to_string(), "proof": proof.display().to_string(), "calls": evidence.calls,
+            "violations": evidence.violations, "undetermined": evidence.undetermined, "omissions": evidence.omissions,
+            "proof_has_other_numbers": evidence.proof_has_other_numbers, "log_started_at": evidence.log_started_at,
+        });
+        self.client_args.output.print(&document, |_| {
+            output::fields([
+                ("calls", evidence.calls.to_string()),
+                ("violations", evidence.violations.to_string()),
+                ("cannot be determined", evidence.undetermined.to_string()),
+                ("audit log starts", evidence.log_started_at),
+                ("page", html.display().to_string()),
+                ("proof", proof.display().to_string()),
+            ])
+        })
     }
 }

@@ -3,14 +3,15 @@
 //! A policy's `hold` field is the reason for a legal hold, or empty if there is none. A block is a group of archived
 //! records. The status field `entries` counts log entries (one per block or log event), not records.
 
-use anyhow::{Context, Result};
+use anyhow::Result;
+use dnc_client::Client;
 use dnc_core::catalog::audit::RecordingMode;
 use dnc_proto::v1::{AuditPolicy, AuditStatus, EraseAuditRequest, SetAuditPolicyRequest};
 use jiff::civil::Date;
 
-use crate::args::{ClientArgs, OutputFormat};
+use crate::args::ClientArgs;
 use crate::output::{self, thousands};
-use crate::{connect, sanitize, user_error};
+use crate::{UserContext, call_and_print, connect, sanitize};
 
 #[derive(clap::Args)]
 pub struct AuditPolicyArgs {
@@ -57,42 +58,27 @@ pub struct AuditEraseArgs {
 }
 
 pub async fn status(client_args: &ClientArgs) -> Result<()> {
-    print_status(
-        client_args,
-        &connect(client_args)?
-            .audit_status()
-            .await
-            .map_err(user_error)
-            .context("failed to get the audit log status")?,
-    )
+    call_and_print(client_args, "failed to get the audit log status", Client::audit_status, print_status).await
 }
 
 /// Closes the log, which stops recording. A router that still has an archive configured reopens it immediately.
 pub async fn close(client_args: &ClientArgs) -> Result<()> {
-    print_status(
-        client_args,
-        &connect(client_args)?.close_audit().await.map_err(user_error).context("failed to close the audit log")?,
-    )
+    call_and_print(client_args, "failed to close the audit log", Client::close_audit, print_status).await
 }
 
 /// Updates the archive's index by phone number.
 pub async fn index(client_args: &ClientArgs) -> Result<()> {
-    let indexed =
-        connect(client_args)?.index_audit().await.map_err(user_error).context("failed to index the archive")?;
-    if client_args.output != OutputFormat::Text {
-        return output::json(&indexed);
-    }
-    output::line(format_args!(
-        "the index is up to date; added {} records in {} blocks",
-        thousands(indexed.records),
-        thousands(indexed.blocks)
-    ))
+    call_and_print(client_args, "failed to index the archive", Client::index_audit, |indexed| {
+        output::line(format_args!(
+            "the index is up to date; added {} records in {} blocks",
+            thousands(indexed.records),
+            thousands(indexed.blocks)
+        ))
+    })
+    .await
 }
 
-fn print_status(client_args: &ClientArgs, status: &AuditStatus) -> Result<()> {
-    if client_args.output != OutputFormat::Text {
-        return output::json(status);
-    }
+fn print_status(status: &AuditStatus) -> Result<()> {
     let log = if status.open { "open" } else { "not open: set audit.place and audit.key_file on a router" };
     let mut lines = vec![("log", log.to_owned())];
     if status.open {
@@ -129,8 +115,7 @@ impl AuditPolicyArgs {
             shorten: self.shorten,
             hold: self.hold.or(self.lift_hold.then(String::new)),
         };
-        let updated =
-            client.set_audit_policy(request).await.map_err(user_error).context("failed to change the audit policy")?;
+        let updated = client.set_audit_policy(request).await.user_context("failed to change the audit policy")?;
         if let Some(before) = before
             .and_then(|status| status.policy)
             .filter(|policy| !policy.hold.is_empty() && policy.hold != updated.hold)
@@ -143,10 +128,7 @@ impl AuditPolicyArgs {
         if !updated.hold.is_empty() && updated.recording == RecordingMode::Off.as_str() {
             output::warning("checks are not recorded during this hold; turn recording on with --recording");
         }
-        match self.client_args.output {
-            OutputFormat::Json | OutputFormat::Jsonl => output::json(&updated),
-            OutputFormat::Text => output::fields(policy_fields(&updated)),
-        }
+        self.client_args.output.print(&updated, |policy| output::fields(policy_fields(policy)))
     }
 }
 
@@ -157,21 +139,17 @@ impl AuditEraseArgs {
         let [first_day, last_day] =
             [self.first_day, self.last_day].map(|day| day.map(|day| day.to_string()).unwrap_or_default());
         let request = EraseAuditRequest { phone_number: self.number, dry_run: self.dry_run, first_day, last_day };
-        let response = connect(&self.client_args)?
-            .erase_audit(request)
-            .await
-            .map_err(user_error)
-            .context("failed to erase the records")?;
-        if self.client_args.output != OutputFormat::Text {
-            return output::json(&response);
-        }
-        let action = if response.dry_run { "would be erased" } else { "erased" };
-        output::line(format_args!(
-            "{} records in {} blocks {action}",
-            thousands(response.records),
-            thousands(response.blocks)
-        ))?;
-        output::note("earlier proofs, exports and copies of the archive's keys still give access to these records");
-        Ok(())
+        let send = async |client: &Client| client.erase_audit(request).await;
+        call_and_print(&self.client_args, "failed to erase the records", send, |response| {
+            let action = if response.dry_run { "would be erased" } else { "erased" };
+            output::line(format_args!(
+                "{} records in {} blocks {action}",
+                thousands(response.records),
+                thousands(response.blocks)
+            ))?;
+            output::note("earlier proofs, exports and copies of the archive's keys still give access to these records");
+            Ok(())
+        })
+        .await
     }
 }

@@ -9,11 +9,11 @@ use dnc_proto::v1::{AuditFilter, AuditRecord, Evidence, ExportAuditRequest, Prov
 use serde_json::json;
 
 use super::omissions::OmissionWarnings;
-use crate::args::{ClientArgs, OutputFormat};
+use crate::args::ClientArgs;
 use crate::atomic_output::AtomicOutput;
 use crate::encryption::EncryptionArgs;
 use crate::pages::{PAGE_SIZE, PagingArgs};
-use crate::{connect, output, sanitize, user_error};
+use crate::{UserContext, call, connect, output};
 
 /// Limits the size of a history, because it is sorted in memory.
 const MAX_HISTORY_RECORDS: usize = 100_000;
@@ -143,8 +143,7 @@ async fn fetch_history(
 ) -> Result<Vec<AuditRecord>> {
     let (mut records, next_cursor) = fetch_records(client, filter, MAX_HISTORY_RECORDS, String::new(), omissions)
         .await
-        .map_err(user_error)
-        .context("failed to search the audit log")?;
+        .user_context("failed to search the audit log")?;
     if !next_cursor.is_empty() {
         bail!("there are more than {MAX_HISTORY_RECORDS} records; narrow the range with --from and --until");
     }
@@ -159,23 +158,18 @@ pub fn print_table(records: &[AuditRecord]) -> Result<()> {
     let row = |record: &AuditRecord| {
         let person = record.details.iter().find(|(name, _)| name.ends_with("_by")).map(|(_, person)| person);
         let actor = [record.key.as_str(), person.unwrap_or(&record.checked_by)].join(" ");
-        let cells = [
-            &record.id,
-            &record.at,
-            &record.phone_number,
-            &verdict_or_event(record),
-            actor.trim(),
-            &record.call_id,
-            &format_details(record),
-        ];
-        let mut row = cells.map(sanitize).to_vec();
-        row[3] = row[3].replacen(&record.verdict, &output::verdict(&record.verdict), 1);
-        row
+        [
+            record.id.clone(),
+            record.at.clone(),
+            record.phone_number.clone(),
+            verdict_or_event(record),
+            actor.trim().to_owned(),
+            record.call_id.clone(),
+            format_details(record),
+        ]
     };
-    output::table(
-        &["RECORD", "TIME", "NUMBER", "WHAT", "BY", "CALL", "WHY"],
-        &records.iter().map(row).collect::<Vec<_>>(),
-    )
+    let header = ["RECORD", "TIME", "NUMBER", "WHAT", "BY", "CALL", "WHY"];
+    output::Table::new(&header, records.iter().map(row)).color_verdicts("WHAT").print()
 }
 
 /// Returns the record's verdict, or its event if it has no verdict.
@@ -201,14 +195,15 @@ fn format_details(record: &AuditRecord) -> String {
 /// Summarizes one piece of evidence in a few words.
 pub fn format_evidence(evidence: &Evidence) -> String {
     let Evidence { registry, version, list_date, suppression_id, rule_id, lifted: is_overridden, .. } = evidence;
-    match () {
-        () if !rule_id.is_empty() => format!("rule {rule_id}"),
-        () if !suppression_id.is_empty() => format!("{registry} entry {suppression_id}"),
-        () if *version == 0 => registry.clone(),
-        () => format!(
-            "{registry} version {version} of {list_date}{}",
-            if *is_overridden { ", overridden by an exemption" } else { "" }
-        ),
+    if !rule_id.is_empty() {
+        format!("rule {rule_id}")
+    } else if !suppression_id.is_empty() {
+        format!("{registry} entry {suppression_id}")
+    } else if *version == 0 {
+        registry.clone()
+    } else {
+        let overridden = if *is_overridden { ", overridden by an exemption" } else { "" };
+        format!("{registry} version {version} of {list_date}{overridden}")
     }
 }
 
@@ -244,17 +239,15 @@ impl HistoryArgs {
         let records =
             fetch_history(&connect(&self.client_args)?, &self.time_range.into_filter(self.number), &omissions).await?;
         let document = json!({ "records": records, "omissions": omissions.finish(self.strict)? });
-        match self.client_args.output {
-            OutputFormat::Json | OutputFormat::Jsonl => output::list(self.client_args.output, &document, &records),
-            OutputFormat::Text => print_table(&records),
-        }
+        self.client_args.output.print_list(&document, &records, |_| print_table(&records))
     }
 }
 
 impl SearchArgs {
     pub async fn run(self) -> Result<()> {
-        let (client, filter, omissions) =
-            (connect(&self.client_args)?, self.filter.into(), OmissionWarnings::default());
+        let client = connect(&self.client_args)?;
+        let filter = self.filter.into();
+        let omissions = OmissionWarnings::default();
         let fetch_page =
             async |limit: u32, cursor| fetch_records(&client, &filter, limit.max(1) as usize, cursor, &omissions).await;
         self.paging.print(self.client_args.output, "records", fetch_page, print_table).await?;
@@ -275,20 +268,18 @@ impl ProveArgs {
                 .context("no check of this number is recorded in that time range")?
                 .id
         };
-        let response = client.prove_record(ProveRecordRequest { id: id.clone(), cluster: self.cluster }).await;
-        let response = response.map_err(user_error).context("failed to prove the record")?;
+        let request = ProveRecordRequest { id: id.clone(), cluster: self.cluster };
+        let response = client.prove_record(request).await.user_context("failed to prove the record")?;
         for witness in &response.missing_witnesses {
             output::note(format_args!("witness {witness} has not signed this proof"));
         }
         let mut out = AtomicOutput::create(self.file)?;
         out.write(response.proof.as_bytes())?;
         let Some(path) = out.finish()? else { return Ok(()) };
-        match self.client_args.output {
-            OutputFormat::Json | OutputFormat::Jsonl => {
-                output::json(&json!({ "file": path.display().to_string(), "record": id }))
-            }
-            OutputFormat::Text => output::line(format_args!("{}: proof of record {id}", path.display())),
-        }
+        let document = json!({ "file": path.display().to_string(), "record": id });
+        self.client_args
+            .output
+            .print(&document, |_| output::line(format_args!("{}: proof of record {id}", path.display())))
     }
 }
 
@@ -301,11 +292,8 @@ impl ExportArgs {
             .is_some_and(|extension| extension.eq_ignore_ascii_case("parquet"));
         let format = self.format.unwrap_or_else(|| if is_parquet { "parquet" } else { "csv" }.into());
         let request = ExportAuditRequest { filter: Some(self.filter.into()), format };
-        let stream = connect(&self.client_args)?
-            .export_audit(request)
-            .await
-            .map_err(user_error)
-            .context("failed to export the audit log")?;
+        let send = async |client: &Client| client.export_audit(request).await;
+        let stream = call(&self.client_args, "failed to export the audit log", send).await?;
         OmissionWarnings::default()
             .write_export(stream, self.strict, || self.encryption.create_writer(self.file), self.client_args.output)
             .await

@@ -9,17 +9,18 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
 use dnc_audit::OfflineOptions;
+use dnc_client::Client;
 use dnc_proof::checkpoint::Checkpoint;
 use dnc_proof::note::{KeyRole, PublicKey};
 use dnc_proof::proof::{Proof, VerifiedRecord};
-use dnc_proto::v1::AuditVerification;
+use dnc_proto::v1::{AuditRecord, AuditVerification};
 use jiff::Timestamp;
 use serde_json::json;
 
 use super::records::{format_evidence, print_table, verdict_or_event};
-use crate::args::{ClientArgs, OutputFormat};
+use crate::args::ClientArgs;
 use crate::output::{self, thousands};
-use crate::{connect, sanitize, user_error};
+use crate::{call, sanitize};
 
 /// The exit code for a proof or archive that fails verification.
 const EXIT_INVALID: u8 = 1;
@@ -95,11 +96,7 @@ fn normalize(text: &str) -> String {
 impl VerifyArgs {
     pub async fn run(self) -> Result<ExitCode> {
         let (Some(location), Some(key)) = (&self.path, &self.public_key) else {
-            let report = connect(&self.client_args)?
-                .verify_audit()
-                .await
-                .map_err(user_error)
-                .context("failed to verify the archive")?;
+            let report = call(&self.client_args, "failed to verify the archive", Client::verify_audit).await?;
             return self.report_archive(&report);
         };
         if !location.contains("://") && !Path::new(location).is_dir() {
@@ -143,13 +140,13 @@ impl VerifyArgs {
             bail!("the file has no records, so there is nothing to verify");
         }
         records.sort_by(|a, b| a.at.cmp(&b.at));
-        if self.client_args.output != OutputFormat::Text {
-            return output::json(&json!({ "holds": true, "tenants": tenants, "records": records }))
-                .map(|()| ExitCode::SUCCESS);
-        }
-        let tenants = sanitize(&Vec::from_iter(tenants).join(", "));
-        output::line(format_args!("the proof is valid: {} records of the tenant {tenants}", records.len()))?;
-        print_table(&records).map(|()| ExitCode::SUCCESS)
+        let document = json!({ "holds": true, "tenants": tenants, "records": records });
+        self.client_args.output.print(&document, |_| {
+            let tenants = sanitize(&tenants.into_iter().collect::<Vec<_>>().join(", "));
+            output::line(format_args!("the proof is valid: {} records of the tenant {tenants}", records.len()))?;
+            print_table(&records)
+        })?;
+        Ok(ExitCode::SUCCESS)
     }
 
     /// Verifies a proof. Returns its record, and the name and signing time of each required witness.
@@ -167,87 +164,81 @@ impl VerifyArgs {
     }
 
     fn report_invalid(&self, reason: &str) -> Result<ExitCode> {
-        match self.client_args.output {
-            OutputFormat::Json | OutputFormat::Jsonl => output::json(&json!({ "holds": false, "why": reason })),
-            OutputFormat::Text => output::line(format_args!("the proof is NOT valid: {reason}")),
-        }?;
+        let document = json!({ "holds": false, "why": reason });
+        self.client_args.output.print(&document, |_| output::line(format_args!("the proof is NOT valid: {reason}")))?;
         Ok(ExitCode::from(EXIT_INVALID))
     }
 
     fn print_verified(&self, verified: VerifiedRecord<'_>, signatures: Vec<String>) -> Result<()> {
         let VerifiedRecord { record, context, outcome, position, block, logged_at, .. } = verified;
-        let (record, tenant) = (
-            dnc_audit::record_to_proto(position, block.partition.kind, &record, context, outcome),
-            block.partition.tenant,
-        );
-        if self.client_args.output != OutputFormat::Text {
-            let document = json!({ "holds": true, "tenant": tenant, "record": record, "logged_at": logged_at, "witnessed": signatures });
-            return output::json(&document);
-        }
-        let mut lines = vec![
-            ("record", record.id.clone()),
-            ("tenant", tenant),
-            ("time", record.at.clone()),
-            ("number", record.phone_number.clone()),
-            ("what", verdict_or_event(&record)),
-            ("reasons", record.reasons.join(", ")),
-        ];
-        for evidence in &record.evidence {
-            let file = (!evidence.file_sha256.is_empty())
-                .then(|| format!(", file {} with SHA-256 {}", evidence.file, evidence.file_sha256));
-            lines.push(("evidence", format_evidence(evidence) + &file.unwrap_or_default()));
-        }
-        lines.extend(record.details.iter().map(|(name, value)| (name.as_str(), value.clone())));
-        lines.extend([
-            ("call id", record.call_id.clone()),
-            ("checked by", record.checked_by.clone()),
-            ("brand", record.brand.clone()),
-            ("campaign", record.campaign.clone()),
-            ("key", record.key.clone()),
-            ("router", record.router.clone()),
-            ("logged at", logged_at.to_string()),
-            ("witnessed by", signatures.join(", ")),
-        ]);
-        output::line("the proof is valid")?;
-        output::fields(
-            lines.into_iter().filter(|(_, value)| !value.is_empty()).map(|(name, value)| (name, sanitize(&value))),
-        )
+        let record = dnc_audit::record_to_proto(position, block.partition.kind, &record, context, outcome);
+        let tenant = block.partition.tenant;
+        let document = json!({
+            "holds": true, "tenant": tenant, "record": record, "logged_at": logged_at, "witnessed": signatures,
+        });
+        self.client_args.output.print(&document, |_| print_record(&record, tenant, logged_at, &signatures))
     }
 
     fn report_archive(&self, report: &AuditVerification) -> Result<ExitCode> {
-        let code = if report.intact { ExitCode::SUCCESS } else { ExitCode::from(EXIT_INVALID) };
-        if self.client_args.output != OutputFormat::Text {
-            return output::json(report).map(|()| code);
-        }
-        output::line(if report.intact { "the archive is intact" } else { "the archive is NOT intact" })?;
-        let decryption = if report.opened { "decrypted" } else { "not decrypted" };
-        let keys = match report.keys_checked || report.opened {
-            true => "checked",
-            false => {
-                "NOT checked, because none were found; lost keys and incomplete erasures go unnoticed. Pass --keys-location"
-            }
-        };
-        let counts = [
-            ("keys", keys.to_owned()),
-            ("entries", thousands(report.entries)),
-            (
-                "blocks",
-                format!(
-                    "{}, {decryption}; {} more have expired",
-                    thousands(report.blocks),
-                    thousands(report.expired_blocks)
-                ),
-            ),
-            (
-                "records",
-                format!("{}, of which {} are erased", thousands(report.records), thousands(report.erased_records)),
-            ),
-        ];
-        let gaps = report.gaps.iter().map(|gap| ("gap", sanitize(&gap.message)));
-        let faults = crate::advice::notes(&report.diagnostics, &report.faults);
-        output::fields(counts.into_iter().chain(gaps).chain(faults.iter().map(|fault| ("fault", sanitize(fault)))))?;
-        Ok(code)
+        self.client_args.output.print(report, print_archive)?;
+        Ok(if report.intact { ExitCode::SUCCESS } else { ExitCode::from(EXIT_INVALID) })
     }
+}
+
+fn print_record(record: &AuditRecord, tenant: String, logged_at: Timestamp, signatures: &[String]) -> Result<()> {
+    let mut lines = vec![
+        ("record", record.id.clone()),
+        ("tenant", tenant),
+        ("time", record.at.clone()),
+        ("number", record.phone_number.clone()),
+        ("what", verdict_or_event(record)),
+        ("reasons", record.reasons.join(", ")),
+    ];
+    for evidence in &record.evidence {
+        let file = (!evidence.file_sha256.is_empty())
+            .then(|| format!(", file {} with SHA-256 {}", evidence.file, evidence.file_sha256));
+        lines.push(("evidence", format_evidence(evidence) + &file.unwrap_or_default()));
+    }
+    lines.extend(record.details.iter().map(|(name, value)| (name.as_str(), value.clone())));
+    lines.extend([
+        ("call id", record.call_id.clone()),
+        ("checked by", record.checked_by.clone()),
+        ("brand", record.brand.clone()),
+        ("campaign", record.campaign.clone()),
+        ("key", record.key.clone()),
+        ("router", record.router.clone()),
+        ("logged at", logged_at.to_string()),
+        ("witnessed by", signatures.join(", ")),
+    ]);
+    output::line("the proof is valid")?;
+    output::nonempty_fields(lines)
+}
+
+fn print_archive(report: &AuditVerification) -> Result<()> {
+    output::line(if report.intact { "the archive is intact" } else { "the archive is NOT intact" })?;
+    let decryption = if report.opened { "decrypted" } else { "not decrypted" };
+    let keys = match report.keys_checked || report.opened {
+        true => "checked",
+        false => {
+            "NOT checked, because none were found; lost keys and incomplete erasures go unnoticed. Pass --keys-location"
+        }
+    };
+    let counts = [
+        ("keys", keys.to_owned()),
+        ("entries", thousands(report.entries)),
+        (
+            "blocks",
+            format!(
+                "{}, {decryption}; {} more have expired",
+                thousands(report.blocks),
+                thousands(report.expired_blocks)
+            ),
+        ),
+        ("records", format!("{}, of which {} are erased", thousands(report.records), thousands(report.erased_records))),
+    ];
+    let gaps = report.gaps.iter().map(|gap| ("gap", sanitize(&gap.message)));
+    let faults = crate::advice::notes(&report.diagnostics, &report.faults);
+    output::fields(counts.into_iter().chain(gaps).chain(faults.iter().map(|fault| ("fault", sanitize(fault)))))
 }
 
 #[cfg(test)]

@@ -5,18 +5,17 @@
 
 use std::process::ExitCode;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Result, bail, ensure};
 use dnc_client::Client;
 use dnc_proto::v1::{
-    ApplyPlanRequest, ClusterNode, DrainNodeRequest, NodeRetired, PlanProgress, PlanStarted, PreviewPlanRequest,
-    ReplaceNodeRequest,
+    ApplyPlanRequest, ClusterNode, DrainNodeRequest, PlanProgress, PlanStarted, PreviewPlanRequest, ReplaceNodeRequest,
 };
 
 use super::join::matches_node;
 use super::wait::{WaitArgs, format_remaining, wait_for_plan};
 use super::{StartPlanArgs, text};
 use crate::args::{ClientArgs, OutputFormat};
-use crate::{connect, output, user_error};
+use crate::{UserContext, call_and_print, connect, output};
 
 /// The exit code when the awaited plan was canceled.
 const EXIT_CANCELED: u8 = 1;
@@ -25,7 +24,7 @@ const EXIT_CANCELED: u8 = 1;
 pub async fn apply(args: StartPlanArgs) -> Result<ExitCode> {
     let client = connect(&args.client_args)?;
     let request = ApplyPlanRequest { throttle: args.throttle, request_id: args.request_id.clone() };
-    let started = client.apply_plan(request).await.map_err(user_error).context("failed to start the rebalance")?;
+    let started = client.apply_plan(request).await.user_context("failed to start the rebalance")?;
     wait_and_print(&client, started, &args).await
 }
 
@@ -87,15 +86,15 @@ async fn decommission_node(client: &Client, target: &str, args: &StartPlanArgs) 
     };
     if let Some(plan) = plan {
         if !args.wait_args.wait {
-            print_plan(&plan, args.client_args.output)?;
-            if args.client_args.output == OutputFormat::Text {
-                output::line(format_args!("when the moves finish, run: dnc cluster decommission {node}"))?;
-            }
+            args.client_args.output.print(&plan, |plan| {
+                print_plan(plan)?;
+                output::line(format_args!("when the moves finish, run: dnc cluster decommission {node}"))
+            })?;
             return Ok(ExitCode::SUCCESS);
         }
         let finished = wait_for_plan(client, &plan, &args.wait_args).await?;
         if finished.dropped > 0 {
-            print_plan(&finished, args.client_args.output)?;
+            args.client_args.output.print(&finished, print_plan)?;
             return Ok(ExitCode::from(EXIT_CANCELED));
         }
     }
@@ -105,21 +104,20 @@ async fn decommission_node(client: &Client, target: &str, args: &StartPlanArgs) 
 
 /// Finds the node with the ID or address `target`.
 async fn find_node(client: &Client, target: &str) -> Result<Option<ClusterNode>> {
-    let nodes = client.list_nodes().await.map_err(user_error).context("failed to list the nodes")?.nodes;
+    let nodes = client.list_nodes().await.user_context("failed to list the nodes")?.nodes;
     Ok(nodes.into_iter().find(|node| matches_node(node, target)))
 }
 
 /// Returns a drained node to service.
 pub async fn recommission(node: u64, client_args: &ClientArgs) -> Result<()> {
-    let client = connect(client_args)?;
-    let node = client.recommission_node(node).await.map_err(user_error).context("failed to recommission the node")?;
-    match client_args.output {
-        OutputFormat::Json | OutputFormat::Jsonl => output::json(&node),
-        OutputFormat::Text => output::line(format_args!(
+    let send = async |client: &Client| client.recommission_node(node).await;
+    call_and_print(client_args, "failed to recommission the node", send, |node| {
+        output::line(format_args!(
             "node {} is back in service with {} replicas; it receives more at the next rebalance",
             node.node, node.replicas
-        )),
-    }
+        ))
+    })
+    .await
 }
 
 /// Rebuilds a lost node's replicas elsewhere, and retires the node if the rebuild completes.
@@ -131,7 +129,7 @@ pub async fn replace(old: u64, new: Option<u64>, args: StartPlanArgs) -> Result<
         throttle: args.throttle,
         request_id: args.request_id.clone(),
     };
-    let started = client.replace_node(request).await.map_err(user_error).context("failed to replace the node")?;
+    let started = client.replace_node(request).await.user_context("failed to replace the node")?;
     let done = match &started.plan {
         None => true,
         Some(_) if !args.wait_args.wait => false,
@@ -149,18 +147,13 @@ pub async fn replace(old: u64, new: Option<u64>, args: StartPlanArgs) -> Result<
 
 /// Lets a meta voter that lost its data directory rejoin as a new member.
 pub async fn replace_voter(voter: u64, client_args: &ClientArgs) -> Result<()> {
-    let replaced = connect(client_args)?
-        .replace_voter(voter)
-        .await
-        .map_err(user_error)
-        .context("failed to replace the meta voter")?;
-    match client_args.output {
-        OutputFormat::Json | OutputFormat::Jsonl => output::json(&replaced),
-        OutputFormat::Text => output::line(format_args!(
-            "meta voter {voter} is being replaced; it starts voting once it has caught up (see `dnc \
-             cluster status`)"
-        )),
-    }
+    let send = async |client: &Client| client.replace_voter(voter).await;
+    call_and_print(client_args, "failed to replace the meta voter", send, |_| {
+        output::line(format_args!(
+            "meta voter {voter} is being replaced; it starts voting once it has caught up (see `dnc cluster status`)"
+        ))
+    })
+    .await
 }
 
 /// Adds meta voters, one at a time.
@@ -168,15 +161,14 @@ pub async fn add_voters(voters: &[u64], client_args: &ClientArgs) -> Result<()> 
     let client = connect(client_args)?;
     let mut note = String::new();
     for voter in voters {
-        let added = client.add_voter(*voter).await.map_err(user_error).context("failed to add the meta voter")?;
-        match client_args.output {
-            OutputFormat::Json | OutputFormat::Jsonl => output::json(&added)?,
-            OutputFormat::Text => output::line(format_args!(
-                "meta voter {voter} is one of {} now; it starts voting once it has caught up (see `dnc \
-                 cluster status`)",
+        let added = client.add_voter(*voter).await.user_context("failed to add the meta voter")?;
+        client_args.output.print(&added, |added| {
+            output::line(format_args!(
+                "meta voter {voter} is one of {} now; it starts voting once it has caught up (see `dnc cluster \
+                 status`)",
                 added.voters
-            ))?,
-        }
+            ))
+        })?;
         note = added.note;
     }
     print_final_note(&note);
@@ -188,15 +180,13 @@ pub async fn remove_voters(voters: &[u64], client_args: &ClientArgs) -> Result<(
     let client = connect(client_args)?;
     let mut note = String::new();
     for voter in voters {
-        let removed =
-            client.remove_voter(*voter).await.map_err(user_error).context("failed to remove the meta voter")?;
-        match client_args.output {
-            OutputFormat::Json | OutputFormat::Jsonl => output::json(&removed)?,
-            OutputFormat::Text => output::line(format_args!(
+        let removed = client.remove_voter(*voter).await.user_context("failed to remove the meta voter")?;
+        client_args.output.print(&removed, |removed| {
+            output::line(format_args!(
                 "meta voter {voter} is removed (voters remaining: {}); remove it from --voters on the other voters",
                 removed.voters
-            ))?,
-        }
+            ))
+        })?;
         note = removed.note;
     }
     print_final_note(&note);
@@ -213,17 +203,16 @@ fn print_final_note(note: &str) {
 /// Cancels a plan, so that it starts no more moves. `None` means the running plan.
 pub async fn cancel(plan: Option<&str>, wait_args: &WaitArgs, client_args: &ClientArgs) -> Result<()> {
     let client = connect(client_args)?;
-    let mut progress =
-        client.cancel_plan(plan.unwrap_or("")).await.map_err(user_error).context("failed to cancel the plan")?;
+    let mut progress = client.cancel_plan(plan.unwrap_or("")).await.user_context("failed to cancel the plan")?;
     if wait_args.wait && progress.ended_at.is_none() {
         progress = wait_for_plan(&client, &progress, wait_args).await?;
     }
-    print_plan(&progress, client_args.output)
+    client_args.output.print(&progress, print_plan)
 }
 
 /// Returns the plan in progress, if any.
 pub async fn running_plan(client: &Client) -> Result<Option<PlanProgress>> {
-    let history = client.plan_history().await.map_err(user_error).context("failed to get the running plan")?;
+    let history = client.plan_history().await.user_context("failed to get the running plan")?;
     Ok(history.plans.into_iter().find(|plan| plan.ended_at.is_none()))
 }
 
@@ -234,7 +223,7 @@ pub fn exit_code(plan: &PlanProgress) -> ExitCode {
 
 async fn start_drain(client: &Client, node: u64, args: &StartPlanArgs) -> Result<PlanStarted> {
     let request = DrainNodeRequest { node, throttle: args.throttle, request_id: args.request_id.clone() };
-    client.drain_node(request).await.map_err(user_error).context("failed to drain the node")
+    client.drain_node(request).await.user_context("failed to drain the node")
 }
 
 /// Waits for the plan if `--wait` is set, then prints it.
@@ -242,28 +231,20 @@ async fn wait_and_print(client: &Client, mut started: PlanStarted, args: &StartP
     if let (true, Some(plan)) = (args.wait_args.wait, &started.plan) {
         started.plan = Some(wait_for_plan(client, plan, &args.wait_args).await?);
     }
-    match (args.client_args.output, &started.plan) {
-        (OutputFormat::Json | OutputFormat::Jsonl, _) => output::json(&started)?,
-        (OutputFormat::Text, Some(plan)) => print_plan(plan, OutputFormat::Text)?,
-        (OutputFormat::Text, None) => output::line("no replicas need to move")?,
-    }
+    args.client_args.output.print(&started, |started| match &started.plan {
+        Some(plan) => print_plan(plan),
+        None => output::line("no replicas need to move"),
+    })?;
     Ok(started.plan.as_ref().map_or(ExitCode::SUCCESS, exit_code))
 }
 
 async fn retire(client: &Client, node: u64, format: OutputFormat) -> Result<()> {
-    let retired: NodeRetired =
-        client.retire_node(node).await.map_err(user_error).context("failed to retire the node")?;
-    match format {
-        OutputFormat::Json | OutputFormat::Jsonl => output::json(&retired),
-        OutputFormat::Text => output::line(format_args!("node {node} is retired; its ID will not be reused")),
-    }
+    let retired = client.retire_node(node).await.user_context("failed to retire the node")?;
+    format.print(&retired, |_| output::line(format_args!("node {node} is retired; its ID will not be reused")))
 }
 
-fn print_plan(plan: &PlanProgress, format: OutputFormat) -> Result<()> {
-    match format {
-        OutputFormat::Json | OutputFormat::Jsonl => output::json(plan),
-        OutputFormat::Text => output::line(format_plan(plan)),
-    }
+fn print_plan(plan: &PlanProgress) -> Result<()> {
+    output::line(format_plan(plan))
 }
 
 /// Summarizes a plan in one line.

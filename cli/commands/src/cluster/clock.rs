@@ -3,12 +3,13 @@
 
 use std::process::ExitCode;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
+use dnc_client::Client;
 use dnc_proto::v1::ConfirmClockRequest;
 use jiff::civil::Date;
 
-use crate::args::{ClientArgs, OutputFormat};
-use crate::{connect, output, user_error};
+use crate::args::ClientArgs;
+use crate::{call_and_print, output};
 
 #[derive(clap::Args)]
 pub struct ConfirmClockArgs {
@@ -21,19 +22,18 @@ pub struct ConfirmClockArgs {
 
 impl ConfirmClockArgs {
     pub async fn run(self) -> Result<ExitCode> {
-        let confirmed =
-            connect(&self.client_args)?.confirm_clock(ConfirmClockRequest { date: self.date.to_string() }).await;
-        let confirmed = confirmed.map_err(user_error).context("failed to confirm the clock")?;
-        match (self.client_args.output, confirmed.grace_until.as_str()) {
-            (OutputFormat::Text, "") => {
-                output::line(format_args!("the clock shows {}, and has not jumped", confirmed.now))
+        let send =
+            async |client: &Client| client.confirm_clock(ConfirmClockRequest { date: self.date.to_string() }).await;
+        call_and_print(&self.client_args, "failed to confirm the clock", send, |confirmed| {
+            let now = &confirmed.now;
+            match confirmed.grace_until.as_str() {
+                "" => output::line(format_args!("the clock shows {now}, and has not jumped")),
+                until => {
+                    output::line(format_args!("confirmed {now}: opt-outs and audit records expire again after {until}"))
+                }
             }
-            (OutputFormat::Text, until) => output::line(format_args!(
-                "confirmed {}: opt-outs and audit records expire again after {until}",
-                confirmed.now
-            )),
-            _ => output::json(&confirmed),
-        }?;
+        })
+        .await?;
         Ok(ExitCode::SUCCESS)
     }
 }

@@ -33,7 +33,7 @@ pub struct JoinArgs {
 /// instructions.
 pub async fn run(args: JoinArgs) -> Result<()> {
     let Some(target) = &args.node else {
-        return print_instructions(args.client_args.output);
+        return args.client_args.output.print(&json!({ "command": NODE_COMMAND }), |_| print_instructions());
     };
     if args.client_args.output == OutputFormat::Text {
         output::note(format_args!("waiting for {target} to join; on its machine, run: {NODE_COMMAND}"));
@@ -45,7 +45,7 @@ pub async fn run(args: JoinArgs) -> Result<()> {
         let nodes = client.list_nodes().await.map(|response| response.nodes).unwrap_or_default();
         let found = nodes.into_iter().find(|node| matches_node(node, target));
         if let Some(node) = found.as_ref().filter(|node| node.answers) {
-            return print_joined(node, args.client_args.output);
+            return args.client_args.output.print(node, print_joined);
         }
         ensure!(
             Instant::now() < deadline,
@@ -58,10 +58,7 @@ pub async fn run(args: JoinArgs) -> Result<()> {
     }
 }
 
-fn print_instructions(format: OutputFormat) -> Result<()> {
-    if format != OutputFormat::Text {
-        return output::json(&json!({ "command": NODE_COMMAND }));
-    }
+fn print_instructions() -> Result<()> {
     output::line("To add a node, start it with its own data directory:\n")?;
     output::line(format_args!("  {NODE_COMMAND}\n"))?;
     output::line("META: the service addresses of the meta voters, the same as --meta on the other nodes.")?;
@@ -73,17 +70,12 @@ fn print_instructions(format: OutputFormat) -> Result<()> {
     output::line("To wait for it to join: dnc cluster join HOST:7420")
 }
 
-fn print_joined(node: &ClusterNode, format: OutputFormat) -> Result<()> {
-    match format {
-        OutputFormat::Json | OutputFormat::Jsonl => output::json(node),
-        OutputFormat::Text => output::line(format_args!(
-            "node {} at {} has joined, with {} replicas{}",
-            node.node,
-            node.address,
-            node.replicas,
-            if node.idle { "; to rebalance, run `dnc cluster plan`, then `dnc cluster apply`" } else { "" }
-        )),
-    }
+fn print_joined(node: &ClusterNode) -> Result<()> {
+    let advice = if node.idle { "; to rebalance, run `dnc cluster plan`, then `dnc cluster apply`" } else { "" };
+    output::line(format_args!(
+        "node {} at {} has joined, with {} replicas{advice}",
+        node.node, node.address, node.replicas
+    ))
 }
 
 /// Whether `target` is the node's ID or address.

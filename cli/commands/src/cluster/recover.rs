@@ -14,7 +14,7 @@ use dnc_proto::v1::{ConfirmRecoveryRequest, RecoverShardsRequest, Recovery, Reco
 
 use crate::args::{ClientArgs, OutputFormat};
 use crate::output::{self, thousands};
-use crate::{connect, sanitize, user_error};
+use crate::{UserContext, call_and_print, connect, sanitize};
 
 /// Limits shard IDs, and so the size of a range such as `shard-7..9`.
 const MAX_SHARDS: u32 = 4_096;
@@ -59,23 +59,19 @@ struct Confirmation {
 /// Previews the recovery, or runs it if `--unsafe` is set and the operator confirms.
 pub async fn run(args: RecoverArgs) -> Result<()> {
     let client = connect(&args.client_args)?;
-    let preview = client.preview_recovery().await.map_err(user_error).context("failed to preview the recovery")?;
+    let preview = client.preview_recovery().await.user_context("failed to preview the recovery")?;
     let format = args.client_args.output;
     if !args.allow_data_loss {
-        return match format {
-            OutputFormat::Json | OutputFormat::Jsonl => output::json(&preview),
-            OutputFormat::Text => {
-                print_preview(&preview)?;
-                if preview.confirm.is_empty() {
-                    return Ok(());
-                }
-                output::line(format_args!(
-                    "\nnothing was changed; to accept the loss and recover, run: dnc cluster recover --unsafe \
-                     --confirm {}",
-                    preview.confirm
-                ))
+        return format.print(&preview, |preview| {
+            print_preview(preview)?;
+            if preview.confirm.is_empty() {
+                return Ok(());
             }
-        };
+            output::line(format_args!(
+                "\nnothing was changed; to accept the loss and recover, run: dnc cluster recover --unsafe --confirm {}",
+                preview.confirm
+            ))
+        });
     }
     let confirm = match args.confirm {
         Some(names) => names,
@@ -85,18 +81,18 @@ pub async fn run(args: RecoverArgs) -> Result<()> {
     let (shards, lost_nodes) = (shards.into_iter().collect(), nodes.into_iter().collect());
     // Send the request even if nothing needs recovery: a retry with the ID of a completed recovery returns its result.
     let request = RecoverShardsRequest { shards, gone: lost_nodes, why: args.reason, request_id: args.request_id };
-    let recovery = client.recover_shards(request).await.map_err(user_error).context("failed to recover the shards")?;
-    match format {
-        OutputFormat::Json | OutputFormat::Jsonl => output::json(&recovery),
-        OutputFormat::Text => {
-            output::line(format_recovery(&recovery))?;
-            output::line(
-                "the shards resume from the surviving replicas, and the other replicas are rebuilt on available nodes \
-                 (see `dnc cluster status`)",
-            )?;
-            output::line(describe_replay(&client).await)
-        }
+    let recovery = client.recover_shards(request).await.user_context("failed to recover the shards")?;
+    format.print(&recovery, |recovery| {
+        output::line(format_recovery(recovery))?;
+        output::line(
+            "the shards resume from the surviving replicas, and the other replicas are rebuilt on available nodes \
+             (see `dnc cluster status`)",
+        )
+    })?;
+    if format == OutputFormat::Text {
+        output::line(describe_replay(&client).await)?;
     }
+    Ok(())
 }
 
 /// Waits for the change log to be replayed, if the cluster has one, and says what may still be missing.
@@ -122,18 +118,17 @@ async fn describe_replay(client: &Client) -> String {
 
 /// Runs `dnc cluster confirm-recovery`.
 pub async fn confirm(without_replay: bool, args: &ClientArgs) -> Result<()> {
-    let result = connect(args)?.confirm_recovery(ConfirmRecoveryRequest { without_replay }).await;
-    let result = result.map_err(user_error).context("failed to confirm the recovery")?;
-    match args.output {
-        OutputFormat::Json | OutputFormat::Jsonl => output::json(&result),
-        OutputFormat::Text if result.shards.is_empty() => {
-            output::line("no recovery needs to be confirmed; nothing was changed")
+    let send = async |client: &Client| client.confirm_recovery(ConfirmRecoveryRequest { without_replay }).await;
+    call_and_print(args, "failed to confirm the recovery", send, |result| {
+        if result.shards.is_empty() {
+            return output::line("no recovery needs to be confirmed; nothing was changed");
         }
-        OutputFormat::Text => output::line(format_args!(
+        output::line(format_args!(
             "numbers on the recovered shards can be CLEAR again as of revision {}",
             result.revision
-        )),
-    }
+        ))
+    })
+    .await
 }
 
 /// Prints the preview, and prompts for the names of the affected shards and nodes.
@@ -178,7 +173,7 @@ fn print_preview(preview: &RecoveryPreview) -> Result<()> {
     });
     let rows: Vec<_> = rows.collect();
     if !rows.is_empty() {
-        output::table(&["SHARD", "NODE", "REPLICA", "TERM", "LOG ENDS AT", "APPLIED", "OPT-OUTS"], &rows)?;
+        output::table(&["SHARD", "NODE", "REPLICA", "TERM", "LOG ENDS AT", "APPLIED", "OPT-OUTS"], rows)?;
     }
     for node in &preview.gone {
         let others = match node.other_replicas {

@@ -6,10 +6,11 @@
 use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
+use dnc_client::Client;
 use dnc_proto::v1::explain_request::What;
 use dnc_proto::v1::{
-    ClusterMember, ClusterNode, ClusterProblem, ClusterReplica, ClusterShard, ClusterStatus, NodeEffect, PlanPreview,
-    PlanProgress, PreviewPlanRequest, ReplicaMove, ZoneTolerance,
+    ClusterMember, ClusterNode, ClusterProblem, ClusterReplica, ClusterShard, ClusterStatus, Explanation, NodeEffect,
+    PlanPreview, PlanProgress, PreviewPlanRequest, ReplicaMove, ZoneTolerance,
 };
 use jiff::Timestamp;
 use jiff::civil::Date;
@@ -17,9 +18,9 @@ use jiff::tz::TimeZone;
 
 use super::wait::{WaitArgs, wait_for_plan};
 use super::{PreviewArgs, change, recover, text, upgrade};
-use crate::args::{ClientArgs, OutputFormat};
+use crate::args::ClientArgs;
 use crate::output::{self, thousands};
-use crate::{connect, doctor, sanitize, user_error};
+use crate::{UserContext, call, call_and_print, call_and_print_list, connect, doctor, sanitize};
 
 /// The most `dnc doctor` findings that the status shows.
 const MAX_FINDINGS: usize = 10;
@@ -33,33 +34,31 @@ pub const SHARD_HEADER: &[&str] = &["SHARD", "REPLICAS", "MAY FAIL", "SIZE", "NU
 
 /// Prints the cluster status. The exit code reports whether the cluster is healthy.
 pub async fn status(client_args: &ClientArgs) -> Result<ExitCode> {
-    let status =
-        connect(client_args)?.cluster_status().await.map_err(user_error).context("failed to get the cluster status")?;
-    match client_args.output {
-        OutputFormat::Json | OutputFormat::Jsonl => output::json(&status)?,
-        OutputFormat::Text => print_status(&status)?,
-    }
+    let status = call(client_args, "failed to get the cluster status", Client::cluster_status).await?;
+    client_args.output.print(&status, print_status)?;
     Ok(if status.healthy { ExitCode::SUCCESS } else { ExitCode::from(EXIT_UNHEALTHY) })
 }
 
 pub async fn nodes(client_args: &ClientArgs) -> Result<()> {
-    let response = connect(client_args)?.list_nodes().await.map_err(user_error).context("failed to list the nodes")?;
-    match client_args.output {
-        OutputFormat::Json | OutputFormat::Jsonl => output::list(client_args.output, &response, &response.nodes),
-        OutputFormat::Text => print_nodes(&response.nodes),
-    }
+    call_and_print_list(
+        client_args,
+        "failed to list the nodes",
+        Client::list_nodes,
+        |list| &list.nodes,
+        |list| print_nodes(&list.nodes),
+    )
+    .await
 }
 
 pub async fn shards(client_args: &ClientArgs) -> Result<()> {
-    let response =
-        connect(client_args)?.list_shards().await.map_err(user_error).context("failed to list the shards")?;
-    match client_args.output {
-        OutputFormat::Json | OutputFormat::Jsonl => output::list(client_args.output, &response, &response.shards),
-        OutputFormat::Text => {
-            let rows: Vec<_> = response.shards.iter().map(shard_row).collect();
-            output::table(SHARD_HEADER, &rows)
-        }
-    }
+    call_and_print_list(
+        client_args,
+        "failed to list the shards",
+        Client::list_shards,
+        |list| &list.shards,
+        |list| output::table(SHARD_HEADER, list.shards.iter().map(shard_row)),
+    )
+    .await
 }
 
 /// Previews the replica moves of a rebalance, drain or replacement.
@@ -70,15 +69,8 @@ pub async fn plan(args: PreviewArgs) -> Result<()> {
         lost: args.replace.unwrap_or(0),
         replacement: args.with.unwrap_or(0),
     };
-    let plan = connect(&args.client_args)?
-        .preview_plan(request)
-        .await
-        .map_err(user_error)
-        .context("failed to preview the plan")?;
-    match args.client_args.output {
-        OutputFormat::Json | OutputFormat::Jsonl => output::json(&plan),
-        OutputFormat::Text => print_preview(&plan),
-    }
+    let send = async |client: &Client| client.preview_plan(request).await;
+    call_and_print(&args.client_args, "failed to preview the plan", send, print_preview).await
 }
 
 /// Lists the running and past plans. With `--wait`, first waits for the running plan.
@@ -90,28 +82,22 @@ pub async fn history(wait_args: &WaitArgs, client_args: &ClientArgs) -> Result<E
     {
         code = change::exit_code(&wait_for_plan(&client, &plan, wait_args).await?);
     }
-    let response = client.plan_history().await.map_err(user_error).context("failed to list the plans")?;
-    match client_args.output {
-        OutputFormat::Json | OutputFormat::Jsonl => output::list(client_args.output, &response, &response.plans)?,
-        OutputFormat::Text => {
-            let rows: Vec<_> = response.plans.iter().map(plan_row).collect();
-            output::table(&["STARTED", "ENDED", "STATE", "MOVES", "WHY", "PLAN"], &rows)?;
-            response.recoveries.iter().try_for_each(|recovery| output::line(recover::format_recovery(recovery)))?;
-        }
-    }
+    let response = client.plan_history().await.user_context("failed to list the plans")?;
+    client_args.output.print_list(&response, &response.plans, |history| {
+        output::table(&["STARTED", "ENDED", "STATE", "MOVES", "WHY", "PLAN"], history.plans.iter().map(plan_row))?;
+        history.recoveries.iter().try_for_each(|recovery| output::line(recover::format_recovery(recovery)))
+    })?;
     Ok(code)
 }
 
 /// Explains the state of a shard, a node or a phone number's shard, and suggests what to do.
 pub async fn explain_state(args: &[String], client_args: &ClientArgs) -> Result<()> {
-    let explanation = connect(client_args)?
-        .explain(parse_subject(args)?)
-        .await
-        .map_err(user_error)
-        .context("failed to get an explanation")?;
-    if client_args.output != OutputFormat::Text {
-        return output::json(&explanation);
-    }
+    let client = connect(client_args)?;
+    let explanation = client.explain(parse_subject(args)?).await.user_context("failed to get an explanation")?;
+    client_args.output.print(&explanation, print_explanation)
+}
+
+fn print_explanation(explanation: &Explanation) -> Result<()> {
     output::line(format_args!("{}: {}", explanation.subject, explanation.state))?;
     explanation.details.iter().try_for_each(|detail| output::line(format_args!("  {detail}")))?;
     if explanation.advice.is_empty() {
@@ -222,7 +208,7 @@ fn earliest_certificate_expiry(members: &[ClusterMember]) -> Option<(String, Dat
 }
 
 fn print_nodes(nodes: &[ClusterNode]) -> Result<()> {
-    output::table(NODE_HEADER, &nodes.iter().map(node_row).collect::<Vec<_>>())
+    output::table(NODE_HEADER, nodes.iter().map(node_row))
 }
 
 /// Formats a node as a row under [`NODE_HEADER`].
@@ -231,8 +217,8 @@ pub fn node_row(node: &ClusterNode) -> Vec<String> {
         if node.answers { "yes".into() } else { format!("no: {}", sanitize(node.error.as_deref().unwrap_or(""))) };
     vec![
         node.node.to_string(),
-        sanitize(&node.address),
-        sanitize(&node.zone),
+        node.address.clone(),
+        node.zone.clone(),
         node.duty.clone(),
         node.replicas.to_string(),
         node.leaders.to_string(),
@@ -271,7 +257,7 @@ fn plan_row(plan: &PlanProgress) -> Vec<String> {
         plan.ended_at.clone().unwrap_or_else(|| "-".into()),
         plan.state.clone(),
         format!("{} of {}", plan.done, plan.moves),
-        sanitize(&plan.why),
+        plan.why.clone(),
         plan.plan_id.clone(),
     ]
 }
@@ -288,14 +274,14 @@ fn print_preview(plan: &PlanPreview) -> Result<()> {
             text::size(replica_move.bytes),
         ]
     };
-    let rows: Vec<_> = plan.moves.iter().map(row).collect();
-    output::table(&["SHARD", "FROM", "TO", "SIZE"], &rows)?;
+    let rows = plan.moves.iter().map(row);
+    output::table(&["SHARD", "FROM", "TO", "SIZE"], rows)?;
     output::line("")?;
     let row = |node: &NodeEffect| {
         vec![node.node.to_string(), node.replicas_before.to_string(), node.replicas_after.to_string()]
     };
-    let rows: Vec<_> = plan.nodes.iter().map(row).collect();
-    output::table(&["NODE", "REPLICAS NOW", "REPLICAS AFTER"], &rows)?;
+    let rows = plan.nodes.iter().map(row);
+    output::table(&["NODE", "REPLICAS NOW", "REPLICAS AFTER"], rows)?;
     output::line(format_args!("\n{}", format_preview(plan)))?;
     output::line("nothing was changed; to start these moves, run `dnc cluster apply`, `drain` or `replace`")
 }

@@ -1,11 +1,12 @@
 //! `dnc cluster upgrade`: shows the software release of each process and the remaining upgrade steps (`left` in the
 //! API). The feature level determines which features are enabled, and holding it keeps a rollback possible.
 
-use anyhow::{Context, Result};
+use anyhow::Result;
+use dnc_client::Client;
 use dnc_proto::v1::{ClusterMember, ClusterUpgrade};
 
-use crate::args::{ClientArgs, OutputFormat};
-use crate::{connect, output, sanitize, user_error};
+use crate::args::ClientArgs;
+use crate::{call_and_print, output, sanitize};
 
 #[derive(clap::Args)]
 pub struct UpgradeArgs {
@@ -22,16 +23,11 @@ pub struct UpgradeArgs {
 
 /// Holds the feature level or finalizes the upgrade if requested, then prints the upgrade status.
 pub async fn run(args: UpgradeArgs) -> Result<()> {
-    let client = connect(&args.client_args)?;
-    let upgrade = match args.hold || args.finalize {
-        true => {
-            client.hold_level(args.hold).await.map_err(user_error).context("failed to hold or finalize the upgrade")?
-        }
-        false => client.upgrade().await.map_err(user_error).context("failed to get the upgrade status")?,
-    };
-    match args.client_args.output {
-        OutputFormat::Json | OutputFormat::Jsonl => output::json(&upgrade),
-        OutputFormat::Text => print_status(&upgrade),
+    if args.hold || args.finalize {
+        let send = async |client: &Client| client.hold_level(args.hold).await;
+        call_and_print(&args.client_args, "failed to hold or finalize the upgrade", send, print_status).await
+    } else {
+        call_and_print(&args.client_args, "failed to get the upgrade status", Client::upgrade, print_status).await
     }
 }
 
@@ -56,10 +52,10 @@ fn print_status(upgrade: &ClusterUpgrade) -> Result<()> {
 /// Prints the release and feature level of each process.
 pub fn print_members(members: &[ClusterMember]) -> Result<()> {
     let row = |member: &ClusterMember| {
-        let version = if member.version.is_empty() { "unknown".into() } else { sanitize(&member.version) };
+        let version = if member.version.is_empty() { "unknown".into() } else { member.version.clone() };
         let id = member.id.map_or_else(|| "-".into(), |id| id.to_string());
-        vec![member.role.clone(), id, sanitize(&member.address), version, member.level.to_string()]
+        vec![member.role.clone(), id, member.address.clone(), version, member.level.to_string()]
     };
-    let rows: Vec<_> = members.iter().map(row).collect();
-    output::table(&["ROLE", "ID", "ADDRESS", "RELEASE", "FEATURE LEVEL"], &rows)
+    let rows = members.iter().map(row);
+    output::table(&["ROLE", "ID", "ADDRESS", "RELEASE", "FEATURE LEVEL"], rows)
 }

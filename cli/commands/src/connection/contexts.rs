@@ -149,18 +149,17 @@ impl Contexts {
 
     fn list(&self, format: OutputFormat) -> Result<()> {
         let is_current = |name: &String| self.current.as_ref() == Some(name);
-        if format != OutputFormat::Text {
-            let to_json = |(name, saved)| json!({ "name": name, "current": is_current(name), "connection": saved });
-            let items: Vec<_> = self.contexts.iter().map(to_json).collect();
-            return output::list(format, &json!({ "contexts": items }), &items);
-        }
+        let to_json = |(name, saved)| json!({ "name": name, "current": is_current(name), "connection": saved });
+        let items: Vec<_> = self.contexts.iter().map(to_json).collect();
         let row = |(name, saved): (&String, &ConnectionSettings)| {
-            let key_file = saved.key_file.as_ref().map(|file| file.display().to_string());
-            let [tenant, key_file] = [saved.tenant.clone(), key_file].map(|cell| cell.unwrap_or_else(|| "-".into()));
             let star = if is_current(name) { "*" } else { "" };
-            vec![format!("{name}{star}"), saved.routers.join(","), tenant, key_file]
+            let tenant = saved.tenant.clone().unwrap_or_default();
+            let key_file = saved.key_file.as_ref().map(|file| file.display().to_string()).unwrap_or_default();
+            [format!("{name}{star}"), saved.routers.join(","), tenant, key_file]
         };
-        output::table(&["NAME", "ROUTERS", "TENANT", "KEY FILE"], &self.contexts.iter().map(row).collect::<Vec<_>>())
+        format.print_list(&json!({ "contexts": items }), &items, |_| {
+            output::table(&["NAME", "ROUTERS", "TENANT", "KEY FILE"], self.contexts.iter().map(row))
+        })
     }
 }
 

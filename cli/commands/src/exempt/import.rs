@@ -9,11 +9,11 @@ use anyhow::{Context, Result, ensure};
 use dnc_files::FileKind;
 use dnc_imports::upload::{Upload, UploadTally};
 use dnc_proto::v1::UploadExemptionsHeader;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::BasisArg;
 use crate::advice::render;
-use crate::args::{ClientArgs, OutputFormat};
+use crate::args::ClientArgs;
 use crate::layout::LayoutFlags;
 use crate::output::{self, thousands};
 use crate::suppress::EXIT_PARTIAL;
@@ -114,14 +114,15 @@ impl ExemptImportArgs {
         print_notes(&tally.notes);
         if dry_run || (result.is_err() && tally.acknowledged + tally.unknown + tally.superseded == 0) {
             result?;
-            print_dry_run(tally, rows, format)?;
+            format.print(&dry_run_json(tally, rows), |_| print_dry_run(tally, rows))?;
             return Ok(ExitCode::from(if partial && tally.rejected > 0 { EXIT_PARTIAL } else { 0 }));
         }
-        if withdrawals_only && format == OutputFormat::Text {
-            output::line(format_args!("{} exemptions withdrawn, none granted", thousands(tally.removed)))?;
-        } else {
-            print(tally, rows, format)?;
-        }
+        format.print(&result_json(tally, rows), |_| {
+            if withdrawals_only {
+                return output::line(format_args!("{} exemptions withdrawn, none granted", thousands(tally.removed)));
+            }
+            print_result(tally, rows)
+        })?;
         print_undo_hint(tally);
         result.context("the import did not finish; run the same command again (nothing is applied twice)")?;
         if stop.is_cancelled() {
@@ -134,14 +135,15 @@ impl ExemptImportArgs {
 
 const SUPERSEDED: &str = "an opt-out, a revocation, a withdrawal, a disconnection or the active exemption is newer";
 
-fn print_dry_run(tally: &UploadTally, rows: u64, format: OutputFormat) -> Result<()> {
-    if format != OutputFormat::Text {
-        return output::json(&json!({
-            "exemptions": rows, "would_end": tally.removed, "doubt": tally.safety_warning, "effect": tally.effect,
-            "invalid": tally.rejected, "layout_name": tally.layout_name,
-            "refusals": tally.refusals, "consents_ended": tally.consents_ended,
-        }));
-    }
+fn dry_run_json(tally: &UploadTally, rows: u64) -> Value {
+    json!({
+        "exemptions": rows, "would_end": tally.removed, "doubt": tally.safety_warning, "effect": tally.effect,
+        "invalid": tally.rejected, "layout_name": tally.layout_name,
+        "refusals": tally.refusals, "consents_ended": tally.consents_ended,
+    })
+}
+
+fn print_dry_run(tally: &UploadTally, rows: u64) -> Result<()> {
     print_failures(tally)?;
     output::line(format_args!("{} exemptions, {} would be withdrawn", thousands(rows), thousands(tally.removed)))?;
     if let Some(effect) = tally.effect {
@@ -158,24 +160,28 @@ fn print_dry_run(tally: &UploadTally, rows: u64, format: OutputFormat) -> Result
         .try_for_each(|warning| output::line(format_args!("this import would need --force: {warning}")))
 }
 
-fn print(tally: &UploadTally, rows: u64, format: OutputFormat) -> Result<()> {
-    let unconfirmed = tally.not_applied + tally.unknown;
-    if format != OutputFormat::Text {
-        let lines =
-            tally.failures.iter().map(|failure| json!({ "line": failure.line, "error": render(&failure.error) }));
-        return output::json(&json!({
-            "exemptions": rows, "exempted": tally.acknowledged, "older": tally.superseded, "refused": tally.rejected,
-            "open": unconfirmed, "ended": tally.removed, "left": tally.extra, "gone": tally.missing,
-            "lines": Vec::from_iter(lines), "import_id": tally.import_id, "layout_name": tally.layout_name,
-            "refusals": tally.refusals, "consents_ended": tally.consents_ended,
-        }));
-    }
+fn result_json(tally: &UploadTally, rows: u64) -> Value {
+    let lines: Vec<Value> =
+        tally.failures.iter().map(|failure| json!({ "line": failure.line, "error": render(&failure.error) })).collect();
+    json!({
+        "exemptions": rows, "exempted": tally.acknowledged, "older": tally.superseded, "refused": tally.rejected,
+        "open": unconfirmed(tally), "ended": tally.removed, "left": tally.extra, "gone": tally.missing,
+        "lines": lines, "import_id": tally.import_id, "layout_name": tally.layout_name,
+        "refusals": tally.refusals, "consents_ended": tally.consents_ended,
+    })
+}
+
+fn unconfirmed(tally: &UploadTally) -> u64 {
+    tally.not_applied + tally.unknown
+}
+
+fn print_result(tally: &UploadTally, rows: u64) -> Result<()> {
     print_failures(tally)?;
     print_counts(&[
         (tally.removed, "withdrawn, because the file omits them or has an earlier date"),
         (tally.superseded, &format!("not applied: {SUPERSEDED}")),
         (tally.rejected, "rejected"),
-        (unconfirmed, "not confirmed"),
+        (unconfirmed(tally), "not confirmed"),
         (tally.extra, "active but not in the file: another import of this source overlapped; run this one again"),
         (tally.missing, "ended during the import by an opt-out, a revocation or another import of this source"),
     ])?;

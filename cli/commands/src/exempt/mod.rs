@@ -8,8 +8,9 @@ mod search;
 
 use std::process::ExitCode;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use clap::{Subcommand, ValueEnum};
+use dnc_client::Client;
 use dnc_core::optouts::exemption;
 use dnc_core::policy::RelationshipMonths;
 use dnc_proto::v1::{Exemption, GrantExemptionRequest, ListExemptionsRequest, RevokeExemptionRequest};
@@ -18,9 +19,8 @@ use jiff::tz::TimeZone;
 use jiff::{Span, Timestamp};
 use serde_json::json;
 
-use super::{connect, sanitize, user_error};
-use crate::args::{ClientArgs, OutputFormat};
-use crate::output;
+use crate::args::ClientArgs;
+use crate::{call, output, sanitize};
 
 /// Arguments of `dnc exempt`.
 #[derive(clap::Args)]
@@ -201,21 +201,20 @@ async fn grant(args: GrantArgs) -> Result<()> {
         force: args.force,
         source: String::new(),
     };
-    let granted = connect(&args.client_args)?.grant_exemption(request).await;
-    let granted = granted.map_err(user_error).context("failed to grant the exemption")?;
+    let send = async |client: &Client| client.grant_exemption(request).await;
+    let granted = call(&args.client_args, "failed to grant the exemption", send).await?;
     if let Some(expiry) = federal_expiry(args.basis, &granted.since) {
         output::warning(format_args!("for the National DNC Registry, this {} expired on {expiry}", granted.ground));
     }
     if args.force {
         output::note("note: an exemption never overrides an opt-out that is still active");
     }
-    match args.client_args.output {
-        OutputFormat::Json | OutputFormat::Jsonl => output::json(&granted),
-        OutputFormat::Text => output::line(format_args!(
+    args.client_args.output.print(&granted, |granted| {
+        output::line(format_args!(
             "recorded for {}: {} dated {}, exemption {}",
             granted.phone_number, granted.ground, granted.since, granted.exemption_id
-        )),
-    }
+        ))
+    })
 }
 
 /// Returns the date on which an EBR expired under the federal rule, or `None` if it has not expired.
@@ -237,40 +236,31 @@ async fn revoke(args: RevokeArgs) -> Result<()> {
         revoked_by: args.revoked_by,
         request_id: args.request_id,
     };
-    let response = connect(&args.client_args)?.revoke_exemption(request).await;
-    let response = response.map_err(user_error).context("failed to revoke the exemption")?;
+    let send = async |client: &Client| client.revoke_exemption(request).await;
+    let response = call(&args.client_args, "failed to revoke the exemption", send).await?;
     crate::advice::notes(&response.diagnostics, &response.notes).iter().for_each(output::warning);
-    let (revoked, number) = (response.revoked, response.phone_number);
-    match args.client_args.output {
-        OutputFormat::Json | OutputFormat::Jsonl => {
-            output::json(&json!({ "revoked": revoked, "phone_number": number }))
-        }
-        OutputFormat::Text if revoked == 0 => output::line(format_args!(
+    let revoked = response.revoked;
+    let number = response.phone_number;
+    args.client_args.output.print(&json!({ "revoked": revoked, "phone_number": number }), |_| match revoked {
+        0 => output::line(format_args!(
             "{number} had no matching exemption; later imports cannot grant one dated on or before this revocation"
         )),
-        OutputFormat::Text => {
-            let exemptions = if revoked == 1 { "exemption" } else { "exemptions" };
-            output::line(format_args!("{revoked} {exemptions} for {number} revoked"))
-        }
-    }
+        1 => output::line(format_args!("1 exemption for {number} revoked")),
+        _ => output::line(format_args!("{revoked} exemptions for {number} revoked")),
+    })
 }
 
 async fn list(args: ListArgs) -> Result<()> {
     let request = ListExemptionsRequest { phone_number: args.number };
-    let response = connect(&args.client_args)?.list_exemptions(request).await;
-    let response = response.map_err(user_error).context("failed to list the exemptions")?;
-    let exemptions = response.exemptions;
-    match args.client_args.output {
-        OutputFormat::Json | OutputFormat::Jsonl => output::list(
-            args.client_args.output,
-            &json!({ "phone_number": response.phone_number, "exemptions": exemptions }),
-            &exemptions,
-        ),
-        OutputFormat::Text if exemptions.is_empty() => {
-            output::line(format_args!("{} has no exemption", response.phone_number))
+    let send = async |client: &Client| client.list_exemptions(request).await;
+    let response = call(&args.client_args, "failed to list the exemptions", send).await?;
+    let document = json!({ "phone_number": response.phone_number, "exemptions": response.exemptions });
+    args.client_args.output.print_list(&document, &response.exemptions, |_| {
+        if response.exemptions.is_empty() {
+            return output::line(format_args!("{} has no exemption", response.phone_number));
         }
-        OutputFormat::Text => print_table(&exemptions),
-    }
+        print_table(&response.exemptions)
+    })
 }
 
 fn print_table(exemptions: &[Exemption]) -> Result<()> {
@@ -286,14 +276,14 @@ fn print_table(exemptions: &[Exemption]) -> Result<()> {
             exemption.exemption_id.clone(),
             exemption.ground.clone(),
             exemption.since.clone(),
-            sanitize(&exemption.expires_at),
-            sanitize(&exemption.brand),
-            sanitize(&exemption.source),
-            sanitize(&exemption.granted_by),
-            sanitize(&exemption.proof),
+            exemption.expires_at.clone(),
+            exemption.brand.clone(),
+            exemption.source.clone(),
+            exemption.granted_by.clone(),
+            exemption.proof.clone(),
             ended,
         ]
     };
     let header = ["NUMBER", "EXEMPTION", "BASIS", "SINCE", "EXPIRES", "BRAND", "SOURCE", "BY", "PROOF", "ENDED"];
-    output::table(&header, &exemptions.iter().map(row).collect::<Vec<_>>())
+    output::table(&header, exemptions.iter().map(row))
 }

@@ -12,7 +12,7 @@ use dnc_proto::v1::{Exemption, SearchExemptionsRequest};
 use serde_json::{Value, json};
 
 use super::{BasisArg, print_table};
-use crate::args::{ClientArgs, OutputFormat};
+use crate::args::ClientArgs;
 use crate::encryption::EncryptionArgs;
 use crate::pages::{PAGE_SIZE, PagingArgs};
 use crate::{connect, output};
@@ -106,14 +106,10 @@ impl ExemptExportArgs {
         .await
         .context("the export is incomplete")?;
         let Some(path) = out.finish()? else { return Ok(ExitCode::SUCCESS) };
-        match self.client_args.output {
-            OutputFormat::Json | OutputFormat::Jsonl => {
-                output::json(&json!({ "file": path.display().to_string(), "exemptions": count }))?
-            }
-            OutputFormat::Text => {
-                output::line(format_args!("{}: {} exemptions", path.display(), output::thousands(count)))?;
-            }
-        }
+        let document = json!({ "file": path.display().to_string(), "exemptions": count });
+        self.client_args.output.print(&document, |_| {
+            output::line(format_args!("{}: {} exemptions", path.display(), output::thousands(count)))
+        })?;
         Ok(ExitCode::SUCCESS)
     }
 }

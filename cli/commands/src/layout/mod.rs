@@ -80,10 +80,7 @@ pub fn run(args: LayoutArgs) -> crate::CommandFuture {
             Command::Delete(NameArgs { name, client_args }) => {
                 let response = connect(&client_args)?.delete_layout(&name).await.map_err(user_error)?;
                 ensure!(response.deleted, NOT_FOUND);
-                match client_args.output {
-                    OutputFormat::Text => output::line(format_args!("deleted layout {name}")),
-                    _ => output::json(&response),
-                }?
+                client_args.output.print(&response, |_| output::line(format_args!("deleted layout {name}")))?
             }
         }
         Ok(ExitCode::SUCCESS)
@@ -115,45 +112,44 @@ impl SaveArgs {
 }
 
 fn filters(layout: &Layout) -> String {
-    Vec::from_iter(layout.filters.iter().map(ToString::to_string)).join(" and ")
+    layout.filters.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ")
 }
 
 fn print(layout: Layout, format: OutputFormat) -> Result<()> {
-    if format != OutputFormat::Text {
-        return output::json(&to_proto(layout));
-    }
+    format.print(&to_proto(layout.clone()), |_| print_details(&layout))
+}
+
+fn print_details(layout: &Layout) -> Result<()> {
     let formats = layout.formats.clone();
     let fields = [
         ("saved layout", layout.name.clone()),
         ("kind", kind_name(layout.kind).to_owned()),
-        ("rows", filters(&layout)),
+        ("rows", filters(layout)),
         ("time format", formats.time_format),
         ("time zone", formats.time_zone),
         ("dial prefix", formats.dial_prefix),
         ("basis", formats.basis),
         ("country code", layout.default_country.to_string()),
     ];
-    output::fields(
-        fields.into_iter().filter(|(_, value)| !value.is_empty()).map(|(name, value)| (name, sanitize(&value))),
-    )?;
+    output::nonempty_fields(fields)?;
     print_columns(&layout.meanings())
 }
 
 pub(crate) fn print_columns(columns: &[(String, String)]) -> Result<()> {
-    let rows = Vec::from_iter(columns.iter().map(|(name, meaning)| vec![sanitize(name), meaning.clone()]));
-    if rows.is_empty() { Ok(()) } else { output::table(&["COLUMN", "MEANING"], &rows) }
+    if columns.is_empty() {
+        return Ok(());
+    }
+    let rows = columns.iter().map(|(name, meaning)| [sanitize(name), meaning.clone()]);
+    output::Table::new(&["COLUMN", "MEANING"], rows).keep_blanks().print()
 }
 
 fn print_list(layouts: Vec<Layout>, format: OutputFormat) -> Result<()> {
-    if format != OutputFormat::Text {
-        let response = v1::ListLayoutsResponse { layouts: layouts.into_iter().map(to_proto).collect() };
-        return output::list(format, &response, &response.layouts);
-    }
+    let response = v1::ListLayoutsResponse { layouts: layouts.iter().cloned().map(to_proto).collect() };
     let row = |layout: &Layout| {
-        let phones = Vec::from_iter(layout.indexes(Field::PhoneNumber).into_iter().map(|index| layout.label(index)));
-        [&layout.name, &kind_name(layout.kind).to_owned(), &phones.join(", "), &filters(layout)]
-            .map(|cell| sanitize(cell))
-            .to_vec()
+        let phones: Vec<_> = layout.indexes(Field::PhoneNumber).into_iter().map(|index| layout.label(index)).collect();
+        [layout.name.clone(), kind_name(layout.kind).to_owned(), phones.join(", "), filters(layout)]
     };
-    output::table(&["NAME", "KIND", "PHONE COLUMNS", "ROWS"], &Vec::from_iter(layouts.iter().map(row)))
+    format.print_list(&response, &response.layouts, |_| {
+        output::table(&["NAME", "KIND", "PHONE COLUMNS", "ROWS"], layouts.iter().map(row))
+    })
 }

@@ -5,16 +5,15 @@ mod show;
 
 use std::process::ExitCode;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Result, bail, ensure};
 use dnc_client::Client;
 use dnc_core::base::scope_name;
 use dnc_core::policy::parse_state;
 use dnc_proto::v1::{self, PoliciesPatch};
 
 pub use self::show::warnings;
-use super::{connect, user_error};
-use crate::args::{ClientArgs, OutputFormat};
-use crate::output;
+use crate::args::ClientArgs;
+use crate::{call, output};
 
 /// Arguments of `dnc policy`.
 #[derive(clap::Args)]
@@ -244,11 +243,11 @@ pub fn run(args: PolicyArgs) -> crate::CommandFuture {
         let empty = PoliciesPatch::default();
         let (patch, client_args) = match args.command {
             Command::Show(client_args) => {
-                return print(&client_args, &fetch_policies(&connect(&client_args)?).await?, show::settings);
+                return print(&client_args, &fetch_policies(&client_args).await?, show::settings);
             }
             Command::Rules { state, client_args } => {
                 let state = state.as_deref().map(parse_state).transpose()?;
-                let mut policies = fetch_policies(&connect(&client_args)?).await?;
+                let mut policies = fetch_policies(&client_args).await?;
                 state.into_iter().for_each(|state| show::keep_state(&mut policies, state));
                 return print(&client_args, &policies, if state.is_some() { show::state_rules } else { show::rules });
             }
@@ -259,7 +258,7 @@ pub fn run(args: PolicyArgs) -> crate::CommandFuture {
                 (PoliciesPatch { remove_state_waivers: vec![state], ..empty }, client_args)
             }
             Command::Holidays(client_args) => {
-                return print(&client_args, &fetch_policies(&connect(&client_args)?).await?, show::holidays);
+                return print(&client_args, &fetch_policies(&client_args).await?, show::holidays);
             }
             Command::Set { hours, consent, state_rules, attempts, client_args } => (
                 PoliciesPatch {
@@ -277,7 +276,7 @@ pub fn run(args: PolicyArgs) -> crate::CommandFuture {
                     "specify --channel, --purpose or --technology, or --clear"
                 );
                 // The API replaces all 3 defaults together, so resend the current value of each one that is not given.
-                let existing = fetch_policies(&connect(&client_args)?).await?.defaults.into_iter();
+                let existing = fetch_policies(&client_args).await?.defaults.into_iter();
                 let old = existing
                     .rev()
                     .find(|defaults| {
@@ -362,7 +361,7 @@ pub fn run(args: PolicyArgs) -> crate::CommandFuture {
             }
             Command::Remove { id, global, client_args } => {
                 // Check the ID here: the router ignores an unknown one, to make removal idempotent.
-                match (show::source_of(&fetch_policies(&connect(&client_args)?).await?, &id), global) {
+                match (show::source_of(&fetch_policies(&client_args).await?, &id), global) {
                     (None, _) => bail!("there is no such rule or closure; `dnc policy show` lists them"),
                     (Some("global"), false) => bail!("this one applies to all tenants; pass --global to remove it"),
                     (Some("tenant"), true) => bail!("this one is the tenant's own; remove it without --global"),
@@ -377,15 +376,12 @@ pub fn run(args: PolicyArgs) -> crate::CommandFuture {
             || !patch.attempts.is_empty()
             || patch.add_consent_rules.iter().any(is_narrowed)
         {
-            let has_state_rules = !fetch_policies(&connect(&client_args)?).await?.state_rules.is_empty();
+            let has_state_rules = !fetch_policies(&client_args).await?.state_rules.is_empty();
             ensure!(has_state_rules, "this router has no state rules or attempt limits; upgrade the cluster first");
         }
         let accepts_gap = patch.accept_attempt_gap;
-        let policies = connect(&client_args)?
-            .patch_policies(patch)
-            .await
-            .map_err(user_error)
-            .context("failed to change the policies")?;
+        let send = async |client: &Client| client.patch_policies(patch).await;
+        let policies = call(&client_args, "failed to change the policies", send).await?;
         if accepts_gap {
             output::warning("lost attempts no longer block calls; they count only if you import their call logs");
         }
@@ -393,8 +389,8 @@ pub fn run(args: PolicyArgs) -> crate::CommandFuture {
     })
 }
 
-async fn fetch_policies(client: &Client) -> Result<v1::Policies> {
-    client.get_policies().await.map_err(user_error).context("failed to read the policies")
+async fn fetch_policies(client_args: &ClientArgs) -> Result<v1::Policies> {
+    call(client_args, "failed to read the policies", Client::get_policies).await
 }
 
 fn print(
@@ -402,9 +398,6 @@ fn print(
     policies: &v1::Policies,
     print_text: fn(&v1::Policies) -> Result<()>,
 ) -> Result<ExitCode> {
-    match client_args.output {
-        OutputFormat::Json | OutputFormat::Jsonl => output::json(policies),
-        OutputFormat::Text => print_text(policies),
-    }?;
+    client_args.output.print(policies, print_text)?;
     Ok(ExitCode::SUCCESS)
 }

@@ -59,7 +59,7 @@ pub fn holidays(policies: &Policies) -> Result<()> {
         .iter()
         .map(|holiday| row([&holiday.date, &holiday.place, &holiday.name, &holiday.citation]))
         .collect();
-    output::table(&["DATE", "PLACE", "HOLIDAY", "CITATION"], &rows)
+    output::table(&["DATE", "PLACE", "HOLIDAY", "CITATION"], rows)
 }
 
 /// Returns the source (such as `global` or `tenant`) of the rule or closure `id`.
@@ -208,11 +208,11 @@ fn print_rule_tables(policies: &Policies, with_built_in: bool) -> Result<()> {
 }
 
 fn row<const N: usize>(cells: [&str; N]) -> Vec<String> {
-    cells.map(|cell| if cell.is_empty() { "-" } else { cell }.to_owned()).into()
+    cells.map(String::from).into()
 }
 
 /// Prints a blank line and a table, or nothing if there are no rows.
 fn print_section(header: &[&str], rows: impl Iterator<Item = Vec<String>>) -> Result<()> {
     let rows: Vec<_> = rows.collect();
-    if rows.is_empty() { Ok(()) } else { output::line("").and_then(|()| output::table(header, &rows)) }
+    if rows.is_empty() { Ok(()) } else { output::line("").and_then(|()| output::table(header, rows)) }
 }

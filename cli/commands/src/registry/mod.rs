@@ -7,15 +7,15 @@ mod table;
 
 use std::process::ExitCode;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use clap::Subcommand;
+use dnc_client::Client;
 use dnc_proto::v1::{CreateRegistryRequest, Registry, RegistrySettings, UpdateRegistryRequest, Waivers};
 
 pub use self::settings::FileFlags;
 use self::settings::SettingFlags;
-use super::user_error;
-use crate::args::{ClientArgs, OutputFormat};
-use crate::output;
+use crate::args::ClientArgs;
+use crate::{UserContext, call_and_print, call_and_print_list, connect, output};
 
 /// Arguments of `dnc registry`.
 #[derive(clap::Args)]
@@ -95,23 +95,11 @@ pub fn run(args: RegistryArgs) -> crate::CommandFuture {
     Box::pin(async move {
         match args.command {
             RegistryCommand::List { client_args } => list(&client_args).await?,
-            RegistryCommand::Show(args) => {
-                let client = super::connect(&args.client_args)?;
-                let registry = client
-                    .get_registry(&args.registry)
-                    .await
-                    .map_err(user_error)
-                    .context("failed to read the registry")?;
-                print_details(&registry, args.client_args.output)?;
-            }
+            RegistryCommand::Show(args) => show(args).await?,
             RegistryCommand::Lookup(args) => return lookup::run(args).await,
             RegistryCommand::Create(create) => self::create(*create).await?,
             RegistryCommand::Update(update) => self::update(*update).await?,
-            RegistryCommand::Retire(args) => {
-                let client = super::connect(&args.client_args)?;
-                let retired = client.retire_registry(&args.registry).await.map_err(user_error);
-                print_summary(&retired.context("failed to retire the registry")?, args.client_args.output)?;
-            }
+            RegistryCommand::Retire(args) => retire(args).await?,
             RegistryCommand::Versions(command) => return super::versions::run(command).await,
         }
         Ok(ExitCode::SUCCESS)
@@ -119,16 +107,28 @@ pub fn run(args: RegistryArgs) -> crate::CommandFuture {
 }
 
 async fn list(client_args: &ClientArgs) -> Result<()> {
-    let client = super::connect(client_args)?;
-    let response = client.list_registries().await.map_err(user_error).context("failed to list the registries")?;
-    match client_args.output {
-        OutputFormat::Json | OutputFormat::Jsonl => output::list(client_args.output, &response, &response.registries),
-        OutputFormat::Text => table::print_list(&response.registries),
-    }
+    call_and_print_list(
+        client_args,
+        "failed to list the registries",
+        Client::list_registries,
+        |list| &list.registries,
+        |list| table::print_list(&list.registries),
+    )
+    .await
+}
+
+async fn show(args: RegistryNameArgs) -> Result<()> {
+    let send = async |client: &Client| client.get_registry(&args.registry).await;
+    call_and_print(&args.client_args, "failed to read the registry", send, table::print_details).await
+}
+
+async fn retire(args: RegistryNameArgs) -> Result<()> {
+    let send = async |client: &Client| client.retire_registry(&args.registry).await;
+    call_and_print(&args.client_args, "failed to retire the registry", send, print_summary).await
 }
 
 async fn create(args: CreateArgs) -> Result<()> {
-    let client = super::connect(&args.client_args)?;
+    let client = connect(&args.client_args)?;
     let waivers = args.settings.changes_waivers().then(|| args.settings.apply_waivers(Waivers::default()));
     let mut settings = RegistrySettings { waivers, ..args.settings.into_settings()? };
     if settings.jurisdiction.is_none() && args.kind == "state" {
@@ -149,18 +149,17 @@ async fn create(args: CreateArgs) -> Result<()> {
         settings: Some(settings),
         ..CreateRegistryRequest::default()
     };
-    let created = client.create_registry(request).await.map_err(user_error).context("failed to create the registry")?;
-    print_summary(&created, args.client_args.output)
+    let created = client.create_registry(request).await.user_context("failed to create the registry")?;
+    args.client_args.output.print(&created, print_summary)
 }
 
 async fn update(args: UpdateArgs) -> Result<()> {
-    let client = super::connect(&args.client_args)?;
+    let client = connect(&args.client_args)?;
     let (registry, mut edition, replace) = (args.registry, args.resource_version, args.replace);
     let mut waivers = None;
     if args.settings.changes_waivers() {
         // Keep the existing waivers. Sending the edition (resource version) that was read detects a concurrent change.
-        let current =
-            client.get_registry(&registry).await.map_err(user_error).context("failed to read the registry")?;
+        let current = client.get_registry(&registry).await.user_context("failed to read the registry")?;
         edition = if edition == 0 { current.edition } else { edition };
         let existing = current.settings.and_then(|settings| settings.waivers).filter(|_| !replace);
         waivers = Some(args.settings.apply_waivers(existing.unwrap_or_default()));
@@ -169,26 +168,13 @@ async fn update(args: UpdateArgs) -> Result<()> {
     let has_changes = replace || args.reencrypt_key || settings != RegistrySettings::default();
     ensure!(has_changes, "no settings to change; see `dnc registry update --help`");
     let request = UpdateRegistryRequest { registry, edition, settings: Some(settings), replace };
-    let updated = client.update_registry(request).await.map_err(user_error).context("failed to update the registry")?;
-    print_summary(&updated, args.client_args.output)
+    let updated = client.update_registry(request).await.user_context("failed to update the registry")?;
+    args.client_args.output.print(&updated, print_summary)
 }
 
 /// Prints a one-row summary of a changed registry.
-fn print_summary(registry: &Registry, format: OutputFormat) -> Result<()> {
-    match format {
-        OutputFormat::Json | OutputFormat::Jsonl => output::json(registry),
-        OutputFormat::Text => {
-            table::print_list(std::slice::from_ref(registry))?;
-            crate::advice::notes(&registry.diagnostics, &registry.notes).iter().for_each(output::note);
-            Ok(())
-        }
-    }
-}
-
-/// Prints a registry with its settings and versions.
-fn print_details(registry: &Registry, format: OutputFormat) -> Result<()> {
-    match format {
-        OutputFormat::Json | OutputFormat::Jsonl => output::json(registry),
-        OutputFormat::Text => table::print_details(registry),
-    }
+fn print_summary(registry: &Registry) -> Result<()> {
+    table::print_list(std::slice::from_ref(registry))?;
+    crate::advice::notes(&registry.diagnostics, &registry.notes).iter().for_each(output::note);
+    Ok(())
 }

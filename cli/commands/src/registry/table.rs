@@ -31,7 +31,7 @@ pub fn print_list(registries: &[Registry]) -> Result<()> {
         .collect();
     let header =
         ["NAME", "TYPE", "JURISDICTION", "STATE", "OWNER", "MAX AGE", "EXPIRES", "VERSION", "NUMBERS", "COVERS"];
-    output::table(&header, &rows)
+    output::Table::new(&header, rows).keep_blanks().print()
 }
 
 /// Prints a registry's summary, settings and versions.
@@ -40,7 +40,7 @@ pub fn print_details(registry: &Registry) -> Result<()> {
     output::line("")?;
     let empty = RegistrySettings::default();
     let settings = registry.settings.as_ref().unwrap_or(&empty);
-    let text = |text: &Option<String>| sanitize(text.as_deref().unwrap_or_default());
+    let text = |text: &Option<String>| text.clone().unwrap_or_default();
     let number = |number: Option<u32>| number.map_or_else(|| "-".into(), |number| number.to_string());
     let schedule = settings.schedule.as_ref().filter(|schedule| !schedule.cron.is_empty());
     let rows = [
@@ -79,17 +79,16 @@ pub fn print_details(registry: &Registry) -> Result<()> {
         ("subscription account", text(&settings.subscription_account)),
         ("accessed by", text(&settings.accessed_by)),
         ("campaign", text(&settings.campaign)),
-        ("waivers", sanitize(&format_waivers(settings))),
+        ("waivers", format_waivers(settings)),
     ];
-    let rows: Vec<Vec<String>> = rows.into_iter().map(|(name, value)| vec![name.into(), value]).collect();
-    output::table(&["SETTING", "VALUE"], &rows)?;
+    output::table(&["SETTING", "VALUE"], rows.map(|(name, value)| [name.to_owned(), value]))?;
     crate::advice::notes(&registry.diagnostics, &registry.notes).iter().for_each(output::note);
     if registry.versions.is_empty() {
         return Ok(());
     }
     output::line("")?;
-    let rows: Vec<Vec<String>> = registry.versions.iter().map(version_row).collect();
-    output::table(&["VERSION", "STATE", "NUMBERS", "ADDED", "REMOVED", "LIST DATE", "COVERS", "ACTIVE SINCE"], &rows)
+    let rows = registry.versions.iter().map(version_row);
+    output::table(&["VERSION", "STATE", "NUMBERS", "ADDED", "REMOVED", "LIST DATE", "COVERS", "ACTIVE SINCE"], rows)
 }
 
 /// Appends the source of a value that is a state-specific default.
@@ -122,7 +121,7 @@ fn version_row(version: &RegistryVersion) -> Vec<String> {
         output::thousands(version.numbers),
         report(|report| report.added),
         report(|report| report.dropped),
-        sanitize(&version.oldest_list_date),
+        version.oldest_list_date.clone(),
         if version.covers_everywhere { "everywhere".into() } else { format!("{} areas", version.areas) },
         format_time(version.activated_at.as_ref()),
     ]

@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use self::checker::RouterChecker;
 use crate::args::ClientArgs;
 use crate::layout::{LayoutFlags, saved_layouts};
-use crate::shutdown;
+use crate::{connect, shutdown};
 
 /// How long a scrub waits for a router before it starts.
 const PATIENCE: std::time::Duration = std::time::Duration::from_secs(120);
@@ -88,12 +88,13 @@ pub fn run(args: ScrubArgs) -> crate::CommandFuture {
         let input = open_input(path)?;
         if args.dry_run {
             let (_, saved) = args.layout_flags.connect(&args.client_args, true).await?;
-            summary::print_preview(&dnc_scrub::preview(&args.settings(path, saved), input)?, args.client_args.output)?;
+            let preview = dnc_scrub::preview(&args.settings(path, saved), input)?;
+            args.client_args.output.print(&preview, summary::print_preview)?;
             return Ok(ExitCode::SUCCESS);
         }
         let out = args.out.as_deref().context("--out is required")?;
         prepare_out_dir(out, &input, args.overwrite)?;
-        let client = super::connect(&args.client_args)?;
+        let client = connect(&args.client_args)?;
         let saved = saved_layouts(&client, PATIENCE).await?;
         let receipt = scrub(args.settings(path, saved), input, out, &client, &shutdown::on_signals()?).await?;
         summary::print_receipt(&receipt, out, args.client_args.output)?;

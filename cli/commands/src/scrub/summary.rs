@@ -10,46 +10,47 @@ use crate::args::OutputFormat;
 use crate::output::{self, thousands};
 
 pub fn print_receipt(receipt: &Receipt, out: &Path, format: OutputFormat) -> Result<()> {
-    let nonzero = |count: u64| (count > 0).then(|| thousands(count));
-    if format == OutputFormat::Text {
-        let reasons = receipt.blocked_by_reason.iter().map(|(reason, count)| format!("{} {reason}", thousands(*count)));
-        let reasons = Some(Vec::from_iter(reasons).join(", ")).filter(|reasons| !reasons.is_empty());
-        let columns = receipt.tables.iter().map(|table| table.phone_columns.join(", "));
-        let files = receipt.outputs.iter().map(|file| file.name.as_str()).chain(["receipt.html"]);
-        let until =
-            |time: jiff::Timestamp| time.strftime("%Y-%m-%d %H:%M UTC (later opt-outs are not covered)").to_string();
-        let fields = [
-            ("rows", Some(thousands(receipt.rows.total))),
-            ("clean", Some(thousands(receipt.rows.clean))),
-            ("clean with warnings", nonzero(receipt.rows_with_warnings)),
-            ("blocked", Some(thousands(receipt.rows.blocked))),
-            ("reasons", reasons),
-            ("blocked by", largest_counts(&receipt.blocked_by_list)),
-            ("area codes without a list", largest_counts(&receipt.uncovered_area_codes)),
-            ("numbers blanked", nonzero(receipt.numbers_blanked)),
-            ("formulas escaped", nonzero(receipt.formulas_escaped)),
-            ("phone columns", Some(Vec::from_iter(columns).join("; "))),
-            ("valid until", receipt.valid_until.map(until)),
-            ("validity", Some(receipt.valid_until_reason.clone())),
-            ("scrub ID", Some(receipt.scrub_id.clone())),
-            ("results", Some(format!("{}: {}", out.display(), Vec::from_iter(files).join(", ")))),
-        ];
-        output::fields(fields.into_iter().filter_map(|(name, value)| Some((name, value?))))?;
-        print_notes(&receipt.diagnostics);
-        for warning in &receipt.warnings {
-            output::warning(format_args!(
-                "in {} of the clean rows, {}",
-                thousands(warning.rows),
-                crate::advice::render(&warning.finding)
-            ));
-        }
-    } else {
-        output::json(receipt)?;
-    }
+    format.print(receipt, |receipt| print_receipt_text(receipt, out))?;
     if let Some(advice) = &receipt.unknown_advice {
         let (unknown, total) = (thousands(receipt.numbers_unknown), thousands(receipt.numbers_checked));
         output::warning(format_args!(
             "{unknown} of {total} numbers could not be verified (UNKNOWN). Main cause: {advice}"
+        ));
+    }
+    Ok(())
+}
+
+fn print_receipt_text(receipt: &Receipt, out: &Path) -> Result<()> {
+    let nonzero = |count: u64| (count > 0).then(|| thousands(count));
+    let reasons = receipt.blocked_by_reason.iter().map(|(reason, count)| format!("{} {reason}", thousands(*count)));
+    let reasons = Some(reasons.collect::<Vec<_>>().join(", ")).filter(|reasons| !reasons.is_empty());
+    let columns = receipt.tables.iter().map(|table| table.phone_columns.join(", "));
+    let files = receipt.outputs.iter().map(|file| file.name.as_str()).chain(["receipt.html"]);
+    let until =
+        |time: jiff::Timestamp| time.strftime("%Y-%m-%d %H:%M UTC (later opt-outs are not covered)").to_string();
+    let fields = [
+        ("rows", Some(thousands(receipt.rows.total))),
+        ("clean", Some(thousands(receipt.rows.clean))),
+        ("clean with warnings", nonzero(receipt.rows_with_warnings)),
+        ("blocked", Some(thousands(receipt.rows.blocked))),
+        ("reasons", reasons),
+        ("blocked by", largest_counts(&receipt.blocked_by_list)),
+        ("area codes without a list", largest_counts(&receipt.uncovered_area_codes)),
+        ("numbers blanked", nonzero(receipt.numbers_blanked)),
+        ("formulas escaped", nonzero(receipt.formulas_escaped)),
+        ("phone columns", Some(columns.collect::<Vec<_>>().join("; "))),
+        ("valid until", receipt.valid_until.map(until)),
+        ("validity", Some(receipt.valid_until_reason.clone())),
+        ("scrub ID", Some(receipt.scrub_id.clone())),
+        ("results", Some(format!("{}: {}", out.display(), files.collect::<Vec<_>>().join(", ")))),
+    ];
+    output::fields(fields.into_iter().filter_map(|(name, value)| Some((name, value?))))?;
+    print_notes(&receipt.diagnostics);
+    for warning in &receipt.warnings {
+        output::warning(format_args!(
+            "in {} of the clean rows, {}",
+            thousands(warning.rows),
+            crate::advice::render(&warning.finding)
         ));
     }
     Ok(())
@@ -65,10 +66,7 @@ fn largest_counts(counts: &BTreeMap<String, u64>) -> Option<String> {
     (!counts.is_empty()).then(|| Vec::from_iter(shown.chain(rest)).join(", "))
 }
 
-pub fn print_preview(preview: &Preview, format: OutputFormat) -> Result<()> {
-    if format != OutputFormat::Text {
-        return output::json(preview);
-    }
+pub fn print_preview(preview: &Preview) -> Result<()> {
     for table in &preview.tables {
         let [rows, numbers, invalid] = [table.rows, table.numbers, table.invalid_rows].map(thousands);
         output::line(format_args!("{}: {rows} rows, {numbers} numbers, {invalid} invalid rows", table.name))?;
@@ -83,7 +81,8 @@ pub fn print_preview(preview: &Preview, format: OutputFormat) -> Result<()> {
             let role = if table.phone_columns.contains(&index) { "checked" } else { "copied" };
             vec![name.clone(), role.into(), example.cloned().unwrap_or_default()]
         };
-        output::table(&["COLUMN", "USE", "EXAMPLE"], &Vec::from_iter(table.columns.iter().enumerate().map(row)))?;
+        let rows = table.columns.iter().enumerate().map(row);
+        output::Table::new(&["COLUMN", "USE", "EXAMPLE"], rows).keep_blanks().print()?;
     }
     print_notes(&preview.diagnostics);
     output::line("dry run: nothing was checked")

@@ -3,13 +3,17 @@
 use std::collections::HashMap;
 use std::process::ExitCode;
 
-use anyhow::{Context, Result};
-use dnc_proto::v1::{AddSuppressionRequest, RemoveSuppressionRequest, VerifySuppressionRequest};
+use anyhow::Result;
+use dnc_client::Client;
+use dnc_proto::v1::{
+    AddSuppressionRequest, AddSuppressionResponse, RemoveSuppressionRequest, RemoveSuppressionResponse,
+    VerifySuppressionRequest, VerifySuppressionResponse,
+};
 use serde_json::json;
 
 use super::Origin;
-use crate::args::{ClientArgs, OutputFormat};
-use crate::{connect, output, user_error};
+use crate::args::ClientArgs;
+use crate::{call, output};
 
 /// The optional fields of a new opt-out.
 #[derive(clap::Args)]
@@ -153,17 +157,17 @@ impl AddArgs {
             request_id: self.request_id,
             ..self.entry_flags.to_request(self.reason, self.added_by)
         };
-        let response = connect(&self.client_args)?.add_suppression(request).await;
-        let response = response.map_err(user_error).context("failed to add the opt-out")?;
+        let send = async |client: &Client| client.add_suppression(request).await;
+        let response = call(&self.client_args, "failed to add the opt-out", send).await?;
         crate::advice::notes(&response.diagnostics, &response.notes).iter().for_each(output::warning);
-        let (id, number, registry) = (response.suppression_id, response.phone_number, response.registry);
-        let exemptions_ended = response.exemptions_ended;
-        match self.client_args.output {
-            OutputFormat::Json | OutputFormat::Jsonl => output::json(
-                &json!({ "suppression_id": id, "phone_number": number, "registry": registry, "exemptions_ended": exemptions_ended }),
-            ),
-            OutputFormat::Text => output::line(format_args!("{number} is listed in {registry}, entry {id}")),
-        }?;
+        let AddSuppressionResponse { suppression_id: id, phone_number: number, registry, exemptions_ended, .. } =
+            response;
+        let document = json!({
+            "suppression_id": id, "phone_number": number, "registry": registry, "exemptions_ended": exemptions_ended,
+        });
+        self.client_args
+            .output
+            .print(&document, |_| output::line(format_args!("{number} is listed in {registry}, entry {id}")))?;
         if exemptions_ended > 0 {
             let exemptions = if exemptions_ended == 1 { "exemption" } else { "exemptions" };
             output::note(format_args!("this opt-out permanently ended {exemptions_ended} {exemptions} for the number"));
@@ -185,22 +189,17 @@ impl RemoveArgs {
             entry_ids: self.entry,
             scope: self.scope,
         };
-        let response = connect(&self.client_args)?.remove_suppression(request).await;
-        let response = response.map_err(user_error).context("failed to remove the opt-out")?;
-        let (removed, kept) = (response.removed, response.kept);
-        let (number, registry) = (response.phone_number, response.registry);
-        match self.client_args.output {
-            OutputFormat::Json | OutputFormat::Jsonl => output::json(
-                &json!({ "removed": removed, "kept": kept, "phone_number": number, "registry": registry }),
-            )?,
-            OutputFormat::Text if removed == 0 && kept == 0 => {
-                output::line(format_args!("{number} has no entry in {registry}"))?;
+        let send = async |client: &Client| client.remove_suppression(request).await;
+        let response = call(&self.client_args, "failed to remove the opt-out", send).await?;
+        let RemoveSuppressionResponse { removed, kept, phone_number: number, registry, .. } = response;
+        let document = json!({ "removed": removed, "kept": kept, "phone_number": number, "registry": registry });
+        self.client_args.output.print(&document, |_| {
+            if removed == 0 && kept == 0 {
+                return output::line(format_args!("{number} has no entry in {registry}"));
             }
-            OutputFormat::Text => {
-                let entries = if removed == 1 { "entry" } else { "entries" };
-                output::line(format_args!("{removed} {entries} for {number} removed from {registry}"))?;
-            }
-        }
+            let entries = if removed == 1 { "entry" } else { "entries" };
+            output::line(format_args!("{removed} {entries} for {number} removed from {registry}"))
+        })?;
         if kept > 0 {
             output::note(format_args!("{kept} not removed: added after this request was made"));
         }
@@ -214,20 +213,19 @@ impl SuppressVerifyArgs {
     pub async fn run(self) -> Result<ExitCode> {
         let request =
             VerifySuppressionRequest { phone_number: self.number, registry: self.registry, request_id: String::new() };
-        let response = connect(&self.client_args)?.verify_suppression(request).await;
-        let response = response.map_err(user_error).context("failed to verify the opt-out")?;
-        let (verified, number, registry) = (response.verified, response.phone_number, response.registry);
-        match self.client_args.output {
-            OutputFormat::Json | OutputFormat::Jsonl => output::json(&json!({
-                "verified": verified, "phone_number": number, "registry": registry,
-                "last_verified_at": response.last_verified_at,
-            })),
-            OutputFormat::Text if verified == 0 => output::line(format_args!("{number} has no entry in {registry}")),
-            OutputFormat::Text => {
-                let entries = if verified == 1 { "entry" } else { "entries" };
-                output::line(format_args!("{verified} {entries} for {number} in {registry} verified"))
+        let send = async |client: &Client| client.verify_suppression(request).await;
+        let response = call(&self.client_args, "failed to verify the opt-out", send).await?;
+        let VerifySuppressionResponse { verified, phone_number: number, registry, last_verified_at, .. } = response;
+        let document = json!({
+            "verified": verified, "phone_number": number, "registry": registry, "last_verified_at": last_verified_at,
+        });
+        self.client_args.output.print(&document, |_| {
+            if verified == 0 {
+                return output::line(format_args!("{number} has no entry in {registry}"));
             }
-        }?;
+            let entries = if verified == 1 { "entry" } else { "entries" };
+            output::line(format_args!("{verified} {entries} for {number} in {registry} verified"))
+        })?;
         Ok(ExitCode::SUCCESS)
     }
 }

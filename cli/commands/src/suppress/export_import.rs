@@ -5,13 +5,14 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
 use clap::ValueEnum;
+use dnc_client::Client;
 use dnc_proto::v1::{ExportSuppressionsRequest, ImportSuppressionsHeader};
 use serde_json::json;
 
 use super::EXIT_PARTIAL;
-use crate::args::{ClientArgs, OutputFormat};
+use crate::args::ClientArgs;
 use crate::encryption::{EncryptionArgs, reject_encrypted};
-use crate::{bar, connect, output, user_error};
+use crate::{bar, call, output};
 
 #[derive(clap::Args)]
 pub struct SuppressExportArgs {
@@ -79,8 +80,8 @@ impl SuppressExportArgs {
         let format =
             self.format.or_else(|| self.file.as_deref().and_then(ExportFormat::from_path)).unwrap_or(ExportFormat::Csv);
         let request = ExportSuppressionsRequest { format: format.api_name(), registry: self.registry };
-        let client = connect(&self.client_args)?;
-        let stream = client.export_suppressions(request).await.map_err(user_error).context("export failed")?;
+        let send = async |client: &Client| client.export_suppressions(request).await;
+        let stream = call(&self.client_args, "export failed", send).await?;
         self.encryption
             .create_writer(self.file)?
             .write_stream(stream, |message| message.chunk, self.client_args.output)
@@ -100,33 +101,32 @@ impl SuppressImportArgs {
         let metadata = std::fs::metadata(&self.file).with_context(|| format!("cannot read {}", self.file.display()))?;
         let header = ImportSuppressionsHeader { format: format.api_name(), registry: self.registry };
         let bar = bar::bytes(metadata.len());
-        let client = connect(&self.client_args)?;
-        let result = client.import_suppressions(header, &self.file, |sent| bar.set_position(sent)).await;
-        bar.finish_and_clear();
-        let result = result.map_err(user_error).context("import failed")?;
-        match self.client_args.output {
-            OutputFormat::Json | OutputFormat::Jsonl => {
-                let lines = result.refused_lines.iter().map(|line| json!({ "line": line.line, "error": line.error }));
-                output::json(&json!({
-                    "entries": result.entries, "added": result.added, "unchanged": result.unchanged, "ended": result.ended,
-                    "refused": result.refused, "refused_lines": lines.collect::<Vec<_>>(),
-                }))?;
+        let send = async |client: &Client| {
+            let result = client.import_suppressions(header, &self.file, |sent| bar.set_position(sent)).await;
+            bar.finish_and_clear();
+            result
+        };
+        let result = call(&self.client_args, "import failed", send).await?;
+        let lines: Vec<_> =
+            result.refused_lines.iter().map(|line| json!({ "line": line.line, "error": line.error })).collect();
+        let document = json!({
+            "entries": result.entries, "added": result.added, "unchanged": result.unchanged, "ended": result.ended,
+            "refused": result.refused, "refused_lines": lines,
+        });
+        self.client_args.output.print(&document, |_| {
+            for line in &result.refused_lines {
+                output::line(format_args!("line {}: rejected: {}", line.line, line.error))?;
             }
-            OutputFormat::Text => {
-                for line in &result.refused_lines {
-                    output::line(format_args!("line {}: rejected: {}", line.line, line.error))?;
-                }
-                let thousands = output::thousands;
-                output::line(format_args!(
-                    "{} entries: {} added, {} already present, {} expired, {} rejected",
-                    thousands(result.entries),
-                    thousands(result.added),
-                    thousands(result.unchanged),
-                    thousands(result.ended),
-                    thousands(result.refused)
-                ))?;
-            }
-        }
+            let thousands = output::thousands;
+            output::line(format_args!(
+                "{} entries: {} added, {} already present, {} expired, {} rejected",
+                thousands(result.entries),
+                thousands(result.added),
+                thousands(result.unchanged),
+                thousands(result.ended),
+                thousands(result.refused)
+            ))
+        })?;
         Ok(ExitCode::from(if result.refused == 0 { 0 } else { EXIT_PARTIAL }))
     }
 }

@@ -7,7 +7,7 @@ use dnc_proto::v1::{SearchSuppressionsRequest, Suppression};
 
 use crate::args::ClientArgs;
 use crate::pages::PagingArgs;
-use crate::{connect, output, sanitize};
+use crate::{connect, output};
 
 #[derive(clap::Args)]
 pub struct SuppressSearchArgs {
@@ -85,21 +85,21 @@ fn print_table(entries: &[Suppression]) -> Result<()> {
         let mut row = vec![
             entry.phone_number.clone(),
             entry.registry.clone(),
-            sanitize(&entry.scope),
+            entry.scope.clone(),
             entry.added_at.clone(),
-            sanitize(&entry.added_by),
-            sanitize(&entry.expires_at),
+            entry.added_by.clone(),
+            entry.expires_at.clone(),
             entry.last_verified_at.clone(),
             entry.suppression_id.clone(),
         ];
-        row.extend(has_requested_at.then(|| sanitize(&entry.requested_at)));
+        row.extend(has_requested_at.then(|| entry.requested_at.clone()));
         match &entry.removal {
             Some(removal) => {
-                row.extend([removal.removed_at.clone(), sanitize(&removal.removed_by), sanitize(&removal.reason)]);
+                row.extend([removal.removed_at.clone(), removal.removed_by.clone(), removal.reason.clone()]);
             }
-            None => row.push(sanitize(&entry.reason)),
+            None => row.push(entry.reason.clone()),
         }
         row
     };
-    output::table(&header, &entries.iter().map(row).collect::<Vec<_>>())
+    output::table(&header, entries.iter().map(row))
 }

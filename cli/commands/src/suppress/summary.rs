@@ -12,16 +12,17 @@ use crate::args::OutputFormat;
 use crate::output::{self, thousands};
 
 pub fn print_dry_run(scan: &ScanReport, tally: &UploadTally, is_removal: bool, format: OutputFormat) -> Result<()> {
-    let (numbers, invalid) = (scan.numbers - scan.invalid, scan.invalid);
-    if format != OutputFormat::Text {
-        let columns =
-            Vec::from_iter(scan.columns().iter().map(|(name, meaning)| json!({ "name": name, "meaning": meaning })));
-        let warnings = Vec::from_iter(scan.notes.iter().filter(|note| note.code != "file_layout"));
-        return output::json(&json!({
-            "columns": columns, "numbers": numbers, "invalid": invalid, "diagnostics": warnings, "effect": tally.effect,
-            "layout_name": tally.layout_name,
-        }));
-    }
+    let columns: Vec<_> =
+        scan.columns().iter().map(|(name, meaning)| json!({ "name": name, "meaning": meaning })).collect();
+    let warnings: Vec<_> = scan.notes.iter().filter(|note| note.code != "file_layout").collect();
+    let document = json!({
+        "columns": columns, "numbers": scan.numbers - scan.invalid, "invalid": scan.invalid, "diagnostics": warnings,
+        "effect": tally.effect, "layout_name": tally.layout_name,
+    });
+    format.print(&document, |_| print_dry_run_text(scan, tally, is_removal))
+}
+
+fn print_dry_run_text(scan: &ScanReport, tally: &UploadTally, is_removal: bool) -> Result<()> {
     crate::layout::print_columns(&scan.columns())?;
     match tally.effect {
         Some(effect) if is_removal => {
@@ -44,8 +45,8 @@ pub fn print_dry_run(scan: &ScanReport, tally: &UploadTally, is_removal: bool, f
     }
     output::line(format_args!(
         "{} numbers, {} invalid; dry run, nothing was changed",
-        thousands(numbers),
-        thousands(invalid)
+        thousands(scan.numbers - scan.invalid),
+        thousands(scan.invalid)
     ))
 }
 
@@ -56,20 +57,24 @@ pub fn print(tally: &UploadTally, numbers: u64, upload_id: Uuid, is_removal: boo
         Some(WriteOutcome::NotDone) => "not done",
         Some(_) => "unknown",
     };
-    let failures = tally.failures.iter().map(|failure| (failure.line, outcome(failure), render(&failure.error)));
-    if format != OutputFormat::Text {
-        let lines = Vec::from_iter(
-            failures.map(|(line, outcome, error)| json!({ "line": line, "outcome": outcome, "error": error })),
-        );
-        return output::json(&json!({
-            "request_id": upload_id.to_string(), "acknowledged": tally.acknowledged, "not_acknowledged": tally.unacknowledged(),
-            "refused": tally.rejected, "not_done": tally.not_applied, "unknown": tally.unknown, "numbers": numbers,
-            "removed": tally.removed, "kept": tally.kept, "lines": lines, "exemptions_ended": tally.exemptions_ended,
-            "import_id": tally.import_id, "layout_name": tally.layout_name,
-        }));
-    }
-    let failures = failures.map(|(line, outcome, error)| format!("line {line}: {outcome}: {error}"));
-    failures.chain(totals(tally, numbers, is_removal)).try_for_each(output::line)
+    let to_json = |failure: &FailedLine| {
+        let error = render(&failure.error);
+        json!({ "line": failure.line, "outcome": outcome(failure), "error": error })
+    };
+    let lines: Vec<_> = tally.failures.iter().map(to_json).collect();
+    let document = json!({
+        "request_id": upload_id.to_string(), "acknowledged": tally.acknowledged,
+        "not_acknowledged": tally.unacknowledged(),
+        "refused": tally.rejected, "not_done": tally.not_applied, "unknown": tally.unknown, "numbers": numbers,
+        "removed": tally.removed, "kept": tally.kept, "lines": lines, "exemptions_ended": tally.exemptions_ended,
+        "import_id": tally.import_id, "layout_name": tally.layout_name,
+    });
+    format.print(&document, |_| {
+        for failure in &tally.failures {
+            output::line(format_args!("line {}: {}: {}", failure.line, outcome(failure), render(&failure.error)))?;
+        }
+        totals(tally, numbers, is_removal).into_iter().try_for_each(output::line)
+    })
 }
 
 fn totals(tally: &UploadTally, numbers: u64, is_removal: bool) -> Vec<String> {

@@ -9,8 +9,9 @@ mod settings;
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Result, bail, ensure};
 use clap::Subcommand;
+use dnc_client::Client;
 use dnc_core::number::area::Area;
 use dnc_core::registry::summarize_areas;
 use dnc_proto::v1::{
@@ -18,9 +19,8 @@ use dnc_proto::v1::{
 };
 
 use self::settings::SettingFlags;
-use super::user_error;
-use crate::args::{ClientArgs, OutputFormat};
-use crate::output;
+use crate::args::ClientArgs;
+use crate::{UserContext, call_and_print, call_and_print_list, connect, output, sanitize};
 
 /// Arguments of `dnc tenant`.
 #[derive(clap::Args)]
@@ -107,18 +107,13 @@ pub fn run(args: TenantArgs) -> crate::CommandFuture {
         match args.command {
             TenantCommand::List { client_args } => list(&client_args).await?,
             TenantCommand::Show { name, client_args } => {
-                let client = super::connect(&client_args)?;
-                print_tenant(
-                    &client.get_tenant(&name).await.map_err(user_error).context("failed to read the tenant")?,
-                    client_args.output,
-                )?;
+                let send = async |client: &Client| client.get_tenant(&name).await;
+                call_and_print(&client_args, "failed to read the tenant", send, print_tenant).await?;
             }
             TenantCommand::Settings { name, client_args } => {
-                let client = super::connect(&client_args)?.for_tenant(&name)?;
-                settings::print(
-                    &client.get_tenant_settings().await.map_err(user_error).context("failed to read the settings")?,
-                    client_args.output,
-                )?;
+                let client = connect(&client_args)?.for_tenant(&name)?;
+                let current = client.get_tenant_settings().await.user_context("failed to read the settings")?;
+                client_args.output.print(&current, settings::print)?;
             }
             TenantCommand::Create(create) => self::create(create).await?,
             TenantCommand::Update(update) => self::update(*update).await?,
@@ -128,31 +123,33 @@ pub fn run(args: TenantArgs) -> crate::CommandFuture {
 }
 
 async fn list(client_args: &ClientArgs) -> Result<()> {
-    let client = super::connect(client_args)?;
-    let response = client.list_tenants().await.map_err(user_error).context("failed to list the tenants")?;
-    match client_args.output {
-        OutputFormat::Json | OutputFormat::Jsonl => output::list(client_args.output, &response, &response.tenants),
-        OutputFormat::Text => print_table(&response.tenants),
-    }
+    call_and_print_list(
+        client_args,
+        "failed to list the tenants",
+        Client::list_tenants,
+        |list| &list.tenants,
+        |list| print_table(&list.tenants),
+    )
+    .await
 }
 
 async fn create(args: CreateArgs) -> Result<()> {
-    let client = super::connect(&args.client_args)?;
+    let client = connect(&args.client_args)?;
     let subscriptions = args.lists.subscriptions()?;
     let requires = args.lists.requirements(&Requires { federal: Some(true), registries: Vec::new() })?;
     let request = CreateTenantRequest { name: args.name, holds: subscriptions, requires };
-    let created = client.create_tenant(request).await.map_err(user_error).context("failed to create the tenant")?;
-    print_tenant(&created, args.client_args.output)
+    let created = client.create_tenant(request).await.user_context("failed to create the tenant")?;
+    args.client_args.output.print(&created, print_tenant)
 }
 
 async fn update(args: UpdateArgs) -> Result<()> {
-    let client = super::connect(&args.client_args)?;
+    let client = connect(&args.client_args)?;
     let mut edition = args.resource_version;
     let mut existing = Requires::default();
     if args.lists.keeps_some_requirements() {
         // Keep the other requirements. Sending the edition (resource version) that was read detects a concurrent
         // change.
-        let current = client.get_tenant(&args.name).await.map_err(user_error).context("failed to read the tenant")?;
+        let current = client.get_tenant(&args.name).await.user_context("failed to read the tenant")?;
         existing = current.requires.unwrap_or_default();
         edition = if edition == 0 { current.edition } else { edition };
     }
@@ -169,11 +166,9 @@ async fn update(args: UpdateArgs) -> Result<()> {
             drops: args.unsubscribe,
             ..patch
         };
-        let updated = client.for_tenant(&args.name)?.patch_tenant_settings(patch).await;
-        return settings::print(
-            &updated.map_err(user_error).context("failed to update the tenant")?,
-            args.client_args.output,
-        );
+        let client = client.for_tenant(&args.name)?;
+        let updated = client.patch_tenant_settings(patch).await.user_context("failed to update the tenant")?;
+        return args.client_args.output.print(&updated, settings::print);
     }
     ensure!(
         subscriptions.is_some() || requires.is_some() || !args.unsubscribe.is_empty(),
@@ -187,7 +182,7 @@ async fn update(args: UpdateArgs) -> Result<()> {
         keep_held: keep_existing,
         drops: args.unsubscribe,
     };
-    let updated = client.update_tenant(request).await.map_err(user_error).context("failed to update the tenant")?;
+    let updated = client.update_tenant(request).await.user_context("failed to update the tenant")?;
     if keep_existing && names_registries && updated.holds.as_ref().is_some_and(|subscriptions| subscriptions.everything)
     {
         output::note(format_args!(
@@ -195,14 +190,11 @@ async fn update(args: UpdateArgs) -> Result<()> {
             updated.name
         ));
     }
-    print_tenant(&updated, args.client_args.output)
+    args.client_args.output.print(&updated, print_tenant)
 }
 
-fn print_tenant(tenant: &Tenant, format: OutputFormat) -> Result<()> {
-    match format {
-        OutputFormat::Json | OutputFormat::Jsonl => output::json(tenant),
-        OutputFormat::Text => print_table(std::slice::from_ref(tenant)),
-    }
+fn print_tenant(tenant: &Tenant) -> Result<()> {
+    print_table(std::slice::from_ref(tenant))
 }
 
 fn print_table(tenants: &[Tenant]) -> Result<()> {
@@ -214,14 +206,14 @@ fn print_table(tenants: &[Tenant]) -> Result<()> {
             format_requirements(tenant.requires.as_ref()),
         ]
     };
-    let rows: Vec<_> = tenants.iter().map(row).collect();
-    output::table(&["NAME", "VERSION", "SUBSCRIPTIONS", "REQUIRES"], &rows)?;
+    let rows = tenants.iter().map(row);
+    output::table(&["NAME", "VERSION", "SUBSCRIPTIONS", "REQUIRES"], rows)?;
     for Tenant { name, declines, suspended, notes, diagnostics, .. } in tenants {
         if !declines.is_empty() {
             output::line(format_args!("{name} declines {}", declines.join(", ")))?;
         }
         if !suspended.is_empty() {
-            output::line(format_args!("{name} is suspended: {}", super::sanitize(suspended)))?;
+            output::line(format_args!("{name} is suspended: {}", sanitize(suspended)))?;
         }
         crate::advice::notes(diagnostics, notes).iter().for_each(output::warning);
     }

@@ -8,8 +8,7 @@ use clap::builder::NonEmptyStringValueParser;
 use dnc_proto::v1::{ExemptionSource, TenantSettings, TenantSettingsPatch};
 
 use super::{format_requirements, format_subscriptions};
-use crate::args::OutputFormat;
-use crate::{output, sanitize};
+use crate::output;
 
 #[derive(clap::Args)]
 pub struct SettingFlags {
@@ -76,10 +75,7 @@ fn parse_source_age(text: &str) -> Result<(String, u32)> {
     parsed.context("expected a source and a number of days, such as crm=3")
 }
 
-pub fn print(settings: &TenantSettings, format: OutputFormat) -> Result<()> {
-    if format != OutputFormat::Text {
-        return output::json(settings);
-    }
+pub fn print(settings: &TenantSettings) -> Result<()> {
     let source = |ExemptionSource { name, max_age_days, imported_on, .. }: &ExemptionSource| {
         format!("{name}={max_age_days} (counted from {imported_on})")
     };
@@ -100,8 +96,7 @@ pub fn print(settings: &TenantSettings, format: OutputFormat) -> Result<()> {
         ("suspended", settings.suspended.clone()),
     ];
     rows.extend(settings.require_tenant.then(|| ("require tenant", "true".to_owned())));
-    let rows: Vec<_> = rows.into_iter().map(|(name, value)| vec![name.to_owned(), sanitize(&value)]).collect();
-    output::table(&["SETTING", "VALUE"], &rows)?;
+    output::table(&["SETTING", "VALUE"], rows.into_iter().map(|(name, value)| [name.to_owned(), value]))?;
     crate::advice::notes(&settings.diagnostics, &settings.notes).iter().for_each(output::warning);
     Ok(())
 }

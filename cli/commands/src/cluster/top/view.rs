@@ -42,8 +42,10 @@ fn summary(dashboard: &Dashboard) -> Vec<Line<'static>> {
 }
 
 fn table(header: &'static [&'static str], rows: Vec<Vec<String>>) -> Table<'static> {
-    let widths = output::widths(header, &rows).into_iter().map(|width| u16::try_from(width).unwrap_or(u16::MAX));
-    Table::new(rows.into_iter().map(Row::new), widths).header(Row::new(header.iter().copied()).bold()).column_spacing(2)
+    let table = output::Table::new(header, rows);
+    let widths = table.widths().into_iter().map(|width| u16::try_from(width).unwrap_or(u16::MAX));
+    let rows = table.cells().into_iter().map(Row::new);
+    Table::new(rows, widths).header(Row::new(header.iter().copied()).bold()).column_spacing(2)
 }
 
 #[cfg(test)]

@@ -1,0 +1,125 @@
+//! Text tables. Cells come from routers and files, so every cell is [sanitized](sanitize).
+
+use anyhow::Result;
+use console::{Alignment, measure_text_width, pad_str};
+
+use crate::{output, sanitize};
+
+/// A table with aligned columns and no trailing spaces. By default, an empty cell is shown as `-`.
+pub struct Table<'a> {
+    header: &'a [&'a str],
+    rows: Vec<Vec<String>>,
+    keeps_blanks: bool,
+    verdict_column: Option<usize>,
+}
+
+// === impl Table ===
+
+impl<'a> Table<'a> {
+    pub fn new(
+        header: &'a [&'a str],
+        rows: impl IntoIterator<Item = impl IntoIterator<Item = impl Into<String>>>,
+    ) -> Self {
+        let rows = rows.into_iter().map(|row| row.into_iter().map(Into::into).collect()).collect();
+        Self { header, rows, keeps_blanks: false, verdict_column: None }
+    }
+
+    /// Leaves empty cells blank.
+    pub fn keep_blanks(self) -> Self {
+        Self { keeps_blanks: true, ..self }
+    }
+
+    /// Colors the verdicts that start the cells of the column with this name.
+    pub fn color_verdicts(self, column: &str) -> Self {
+        Self { verdict_column: self.header.iter().position(|name| *name == column), ..self }
+    }
+
+    /// Prints the table on stdout.
+    pub fn print(&self) -> Result<()> {
+        self.lines().into_iter().try_for_each(output::line)
+    }
+
+    /// Returns the rows as they are shown, without the header.
+    pub fn cells(&self) -> Vec<Vec<String>> {
+        let format_row =
+            |row: &Vec<String>| row.iter().enumerate().map(|(column, text)| self.format_cell(column, text)).collect();
+        self.rows.iter().map(format_row).collect()
+    }
+
+    /// Returns the display width of each column.
+    pub fn widths(&self) -> Vec<usize> {
+        let rows = self.cells();
+        let widest = |(column, name): (usize, &&str)| {
+            rows.iter()
+                .filter_map(|row| row.get(column))
+                .map(|cell| measure_text_width(cell))
+                .fold(name.len(), usize::max)
+        };
+        self.header.iter().enumerate().map(widest).collect()
+    }
+
+    fn lines(&self) -> Vec<String> {
+        let widths = self.widths();
+        let align = |row: Vec<String>| {
+            let cells: Vec<_> =
+                row.iter().zip(&widths).map(|(cell, width)| pad_str(cell, *width, Alignment::Left, None)).collect();
+            cells.join("  ").trim_end().to_owned()
+        };
+        let header = self.header.iter().map(|name| name.to_string()).collect();
+        std::iter::once(header).chain(self.cells()).map(align).collect()
+    }
+
+    fn format_cell(&self, column: usize, text: &str) -> String {
+        if text.is_empty() && self.keeps_blanks {
+            return String::new();
+        }
+        // Color last, because colors are control characters too.
+        let cell = sanitize(text);
+        if self.verdict_column != Some(column) {
+            return cell;
+        }
+        match cell.split_once(' ') {
+            Some((verdict, cause)) => format!("{} {cause}", color_verdict(verdict)),
+            None => color_verdict(&cell),
+        }
+    }
+}
+
+/// Colors a verdict, if the terminal supports color and `NO_COLOR` is not set.
+fn color_verdict(name: &str) -> String {
+    let name = match name {
+        "CLEAR" => console::style(name).green(),
+        "LISTED" => console::style(name).red(),
+        "UNKNOWN" => console::style(name).yellow(),
+        _ => return name.into(),
+    };
+    name.bold().to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn control_characters_never_reach_the_terminal() {
+        let table = || Table::new(&["NAME", "NOTE"], [["a\x1b[2Jb", "one\r\ntwo"]]);
+        for table in [table(), table().keep_blanks(), table().color_verdicts("NAME")] {
+            assert_eq!(table.lines(), ["NAME    NOTE", "a [2Jb  one  two"]);
+        }
+    }
+
+    #[test]
+    fn empty_cell_is_a_dash_unless_blanks_are_kept() {
+        let table = Table::new(&["A", "B", "C"], [["", "x", ""]]);
+        assert_eq!(table.lines(), ["A  B  C", "-  x  -"]);
+        assert_eq!(table.keep_blanks().lines(), ["A  B  C", "   x"]);
+    }
+
+    #[test]
+    fn coloring_keeps_the_cause_and_the_alignment() {
+        let table = Table::new(&["VERDICT", "BY"], [["UNKNOWN stale", "a"], ["CLEAR", "b"]]).color_verdicts("VERDICT");
+        let lines: Vec<String> =
+            table.lines().iter().map(|line| console::strip_ansi_codes(line).into_owned()).collect();
+        assert_eq!(lines, ["VERDICT        BY", "UNKNOWN stale  a", "CLEAR          b"]);
+    }
+}
