@@ -94,6 +94,7 @@ fn evaluate_change(before: &Catalog, layout: Layout, command: &[u8]) -> Result<A
 #[cfg(test)]
 mod tests {
     use super::*;
+    use dnc_core::catalog::testing::{CONFIG, CatalogBuilder};
     use dnc_core::catalog::{BootstrapConfig, Change, NodeAddresses};
 
     fn register(incarnation: u128, zone: String) -> Vec<u8> {
@@ -116,14 +117,7 @@ mod tests {
 
     #[test]
     fn change_beyond_size_limit_is_rejected() {
-        let mut catalog = Catalog::default();
-        catalog.apply(Change::Bootstrap(BootstrapConfig {
-            cluster: 1,
-            log_key: [0; 32],
-            shards: 16,
-            replication: 3,
-            initial_nodes: 3,
-        }));
+        let catalog = CatalogBuilder::new(BootstrapConfig { shards: 16, ..CONFIG }).build();
         let (decision, changed) =
             evaluate_change(&catalog, Layout::default(), &register(1, "z".repeat(MAX_CATALOG_BYTES)))
                 .expect("the change should decode");

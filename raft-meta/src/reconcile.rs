@@ -147,7 +147,7 @@ pub(crate) async fn propose(group: &Group, change: &Change) {
 mod tests {
     use super::*;
     use dnc_core::base::ids::RequestId;
-    use dnc_core::catalog::NodeAddresses;
+    use dnc_core::catalog::testing::{apply_ok, register_node};
     use std::collections::BTreeSet;
 
     fn bootstrap_config() -> BootstrapConfig {
@@ -157,8 +157,7 @@ mod tests {
     fn apply_all_steps(catalog: &mut Catalog) -> usize {
         let mut steps = 0;
         while let Some(change) = next_step(catalog, &bootstrap_config()) {
-            let decision = catalog.apply(change);
-            assert!(!matches!(decision, Decision::Rejected(_)), "{decision:?}");
+            apply_ok(catalog, change);
             steps += 1;
             assert!(steps < 10, "the steps should converge");
         }
@@ -166,12 +165,7 @@ mod tests {
     }
 
     fn join(catalog: &mut Catalog, incarnation: u128) {
-        catalog.apply(Change::RegisterNode {
-            incarnation,
-            addresses: NodeAddresses { service: format!("n{incarnation}:1"), raft: format!("n{incarnation}:2") },
-            zone: incarnation.to_string(),
-            release: Default::default(),
-        });
+        catalog.apply(register_node(incarnation, &incarnation.to_string()));
     }
 
     #[test]

@@ -108,7 +108,7 @@ impl Catalog {
 mod tests {
     use super::*;
     use crate::catalog::Change;
-    use crate::catalog::apply::bootstrapped;
+    use crate::catalog::testing::bootstrapped;
 
     const NOW: u64 = 20_000 * DAY_MS;
     const LATER: u64 = NOW + 2_200 * DAY_MS;

@@ -319,9 +319,9 @@ impl Catalog {
 mod tests {
     use super::*;
     use crate::base::release::MAX_FEATURE_LEVEL;
-    use crate::catalog::apply::bootstrapped;
     use crate::catalog::audit::Actor;
     use crate::catalog::tenant::SettingsPatch;
+    use crate::catalog::testing::bootstrapped;
     use crate::catalog::{Change, NewRegistry};
     use crate::registry::RegistryKind;
     use crate::registry::rule::Pattern;

@@ -23,6 +23,8 @@ mod restore;
 pub mod rollout;
 mod succession;
 pub mod tenant;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
 pub mod view;
 pub mod webhook;
 

@@ -12,8 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_core::base::ids::{RegistryId, RequestId, TenantId, VersionId};
 use dnc_core::catalog::tenant::{ListTerms, RequiredCoverage, Subscriptions};
+use dnc_core::catalog::testing::{CatalogBuilder, SINGLE_NODE_CONFIG};
 use dnc_core::catalog::view::View;
-use dnc_core::catalog::{BootstrapConfig, Catalog, Change, Decision, NewRegistry, NodeAddresses};
+use dnc_core::catalog::{Catalog, Change, Decision, NewRegistry, NodeAddresses};
 use dnc_core::number::area::AreaSet;
 use dnc_core::registry::rule::{Pattern, Rule};
 use dnc_core::registry::{
@@ -102,14 +103,7 @@ struct Harness {
 
 impl Harness {
     fn bootstrapped() -> Harness {
-        let mut catalog = Catalog::default();
-        catalog.apply(Change::Bootstrap(BootstrapConfig {
-            cluster: 1,
-            log_key: [0; 32],
-            shards: 1,
-            replication: 1,
-            initial_nodes: 1,
-        }));
+        let mut catalog = CatalogBuilder::new(SINGLE_NODE_CONFIG).build();
         for (name, kind) in [("a", RegistryKind::Federal), ("b", RegistryKind::State), ("c", RegistryKind::Internal)] {
             catalog.apply(Change::CreateRegistry(NewRegistry::named(name, kind)));
         }

@@ -10,8 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_core::base::ids::{RegistryId, VersionId};
 use dnc_core::catalog::tenant::{DEFAULT_TENANT_ID, ListTerms, RequiredCoverage};
+use dnc_core::catalog::testing::{CatalogBuilder, SINGLE_NODE_CONFIG, apply_ok};
 use dnc_core::catalog::view::View;
-use dnc_core::catalog::{BootstrapConfig, Catalog, Change, Decision, NewRegistry};
+use dnc_core::catalog::{Catalog, Change, Decision, NewRegistry};
 use dnc_core::number::PhoneNumber;
 use dnc_core::number::area::{Area, AreaSet};
 use dnc_core::registry::{
@@ -66,13 +67,11 @@ impl Fixture {
     /// Creates a catalog with a federal list that covers the whole United States.
     fn new() -> Fixture {
         let mut fixture = Fixture {
-            catalog: Catalog::default(),
+            catalog: CatalogBuilder::new(SINGLE_NODE_CONFIG).build(),
             last_import_id: 0,
             numbers_by_area: BTreeMap::new(),
             unconfirmed: BTreeSet::new(),
         };
-        let config = BootstrapConfig { cluster: 1, log_key: [0; 32], shards: 1, replication: 1, initial_nodes: 1 };
-        fixture.apply(Change::Bootstrap(config));
         fixture.apply(Change::CreateTenant { name: "default".into(), terms: ListTerms::everything() });
         fixture.create("federal", RegistryKind::Federal, "US");
         fixture.load("federal", &[], FRESH);
@@ -80,9 +79,7 @@ impl Fixture {
     }
 
     fn apply(&mut self, change: Change) -> Decision {
-        let decision = self.catalog.apply(change);
-        assert!(!matches!(decision, Decision::Rejected(_)), "{decision:?}");
-        decision
+        apply_ok(&mut self.catalog, change)
     }
 
     fn create(&mut self, name: &str, kind: RegistryKind, jurisdiction: &str) {

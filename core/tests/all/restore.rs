@@ -7,28 +7,16 @@ use std::collections::BTreeSet;
 
 use dnc_core::base::ids::{RequestId, TenantId};
 use dnc_core::catalog::tenant::ListTerms;
+use dnc_core::catalog::testing::{apply_ok, bootstrapped};
 use dnc_core::catalog::view::View;
 use dnc_core::catalog::{
-    BootstrapConfig, Catalog, CatalogRejection, Change, Decision, LastIds, NewRegistry, NodeAddresses, RestorePart,
-    RestoreRecord,
+    Catalog, CatalogRejection, Change, Decision, LastIds, NewRegistry, NodeAddresses, RestorePart, RestoreRecord,
 };
 use dnc_core::registry::rule::{Pattern, Rule};
 use dnc_core::registry::{ContentSummary, Coverage, ImportReport, RegistryKind, SourceFile};
 use jiff::civil::date;
 
 const BACKUP: RequestId = RequestId(77);
-
-fn bootstrapped() -> Catalog {
-    let mut catalog = Catalog::default();
-    let config = BootstrapConfig { cluster: 1, log_key: [0; 32], shards: 2, replication: 3, initial_nodes: 3 };
-    apply_ok(&mut catalog, Change::Bootstrap(config));
-    catalog
-}
-
-fn apply_ok(catalog: &mut Catalog, change: Change) {
-    let decision = catalog.apply(change);
-    assert!(!matches!(decision, Decision::Rejected(_)), "{decision:?}");
-}
 
 /// A catalog with a tenant, registries and a rule. Its active list version has a parent version.
 fn populated() -> Catalog {

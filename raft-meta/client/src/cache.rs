@@ -290,19 +290,12 @@ impl CatalogCache {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use dnc_core::catalog::{BootstrapConfig, Change, NewRegistry, NodeAddresses};
+    use dnc_core::catalog::testing::{CONFIG, CatalogBuilder, register_node};
+    use dnc_core::catalog::{BootstrapConfig, Change, NewRegistry};
     use dnc_core::registry::RegistryKind;
 
     fn bootstrapped(cluster: u128) -> Catalog {
-        let mut catalog = Catalog::default();
-        catalog.apply(Change::Bootstrap(BootstrapConfig {
-            cluster,
-            log_key: [0; 32],
-            shards: 16,
-            replication: 3,
-            initial_nodes: 3,
-        }));
-        catalog
+        CatalogBuilder::new(BootstrapConfig { cluster, shards: 16, ..CONFIG }).build()
     }
 
     fn with_registry(catalog: &Catalog, name: &str) -> Catalog {
@@ -373,12 +366,7 @@ mod tests {
         let mut catalog = bootstrapped(7);
         cache.offer(catalog.clone()).expect("the catalog should be accepted");
         let before = cache.get();
-        catalog.apply(Change::RegisterNode {
-            incarnation: 1,
-            addresses: NodeAddresses { service: "a:1".into(), raft: "a:2".into() },
-            zone: String::new(),
-            release: Default::default(),
-        });
+        catalog.apply(register_node(1, ""));
         assert_eq!(cache.offer(catalog).ok(), Some(true));
         let after = cache.get();
         assert_eq!(after.catalog.revision, 2);

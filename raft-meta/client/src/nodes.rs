@@ -76,11 +76,11 @@ pub fn request_for_cluster<T>(cluster: Option<u128>, node: NodeId, message: T, t
 mod tests {
     use super::*;
     use dnc_core::catalog::BootstrapConfig;
+    use dnc_core::catalog::testing::{CONFIG, CatalogBuilder};
 
     #[test]
     fn request_carries_cluster_and_node_ids() {
-        let bootstrap = BootstrapConfig { cluster: 10, log_key: [0; 32], shards: 1, replication: 3, initial_nodes: 3 };
-        let catalog = Catalog { bootstrap: Some(bootstrap), ..Catalog::default() };
+        let catalog = CatalogBuilder::new(BootstrapConfig { cluster: 10, ..CONFIG }).build();
         let request = request(&catalog, 42, (), Duration::from_secs(1));
         assert_eq!(request.metadata().get(NODE_KEY).expect("the header should be set"), "42");
         assert_eq!(

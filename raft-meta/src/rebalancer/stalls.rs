@@ -116,7 +116,8 @@ impl StallTracker {
 #[cfg(test)]
 mod tests {
     use dnc_core::base::ids::ShardId;
-    use dnc_core::catalog::{BootstrapConfig, Change, Decision, Move, NodeAddresses, PlanInfo, ShardMap};
+    use dnc_core::catalog::testing::{CONFIG, CatalogBuilder, apply_ok};
+    use dnc_core::catalog::{BootstrapConfig, Change, Move, PlanInfo};
 
     use super::*;
 
@@ -133,17 +134,11 @@ mod tests {
     impl Leader {
         fn new(replace_after_s: u64) -> Self {
             let stalls = StallTracker::new(Duration::from_secs(replace_after_s));
-            let mut leader = Self { catalog: Catalog::default(), stalls, now: Instant::now() };
-            let config = BootstrapConfig { cluster: 1, log_key: [0; 32], shards: 1, replication: 3, initial_nodes: 3 };
-            leader.apply(Change::Bootstrap(config));
-            for incarnation in 1..=5 {
-                let addresses =
-                    NodeAddresses { service: format!("n{incarnation}:1"), raft: format!("n{incarnation}:2") };
-                let (zone, release) = Default::default();
-                leader.apply(Change::RegisterNode { incarnation, addresses, zone, release });
-            }
-            leader.apply(Change::PlaceShards(ShardMap { replicas: vec![vec![1, 2, 3]] }));
-            leader
+            let catalog = CatalogBuilder::new(BootstrapConfig { shards: 1, ..CONFIG })
+                .nodes(5)
+                .place_shards(&[[1, 2, 3]])
+                .build();
+            Self { catalog, stalls, now: Instant::now() }
         }
 
         /// Starts a plan that moves the replica from node 3, which gets `mode`, to node 4.
@@ -155,8 +150,7 @@ mod tests {
         }
 
         fn apply(&mut self, change: Change) {
-            let decision = self.catalog.apply(change);
-            assert!(!matches!(decision, Decision::Rejected(_)), "{decision:?}");
+            apply_ok(&mut self.catalog, change);
         }
 
         /// Polls now and after `seconds`, with the nodes in `away` missing both times.

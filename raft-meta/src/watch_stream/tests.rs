@@ -1,4 +1,5 @@
-use dnc_core::catalog::{BootstrapConfig, Catalog, Change, Decision, NewRegistry, NodeAddresses};
+use dnc_core::catalog::testing::{CONFIG, register_node};
+use dnc_core::catalog::{BootstrapConfig, Catalog, Change, Decision, NewRegistry};
 use dnc_core::registry::RegistryKind;
 use dnc_meta_client::CatalogCache;
 use dnc_meta_client::apply_event;
@@ -19,16 +20,11 @@ fn propose(published: &PublishedCatalog, change: &Change) -> Decision {
 }
 
 fn bootstrap(cluster: u128) -> Change {
-    Change::Bootstrap(BootstrapConfig { cluster, log_key: [0; 32], shards: 16, replication: 3, initial_nodes: 3 })
+    Change::Bootstrap(BootstrapConfig { cluster, shards: 16, ..CONFIG })
 }
 
 fn register(incarnation: u128) -> Change {
-    Change::RegisterNode {
-        incarnation,
-        addresses: NodeAddresses { service: format!("n{incarnation}:1"), raft: format!("n{incarnation}:2") },
-        zone: incarnation.to_string(),
-        release: Default::default(),
-    }
+    register_node(incarnation, &incarnation.to_string())
 }
 
 fn kind(event: &WatchEvent) -> &'static str {

@@ -7,6 +7,7 @@ use crate::kit::{TIMEOUT, TestVoters, node_id, register};
 use anyhow::{Context, Result, bail, ensure};
 use dnc_core::base::ids::{RequestId, TenantId};
 use dnc_core::catalog::tenant::ListTerms;
+use dnc_core::catalog::testing::{CONFIG, CatalogBuilder};
 use dnc_core::catalog::{BootstrapConfig, Catalog, CatalogRejection, Change, Decision, NewRegistry};
 use dnc_core::codec;
 use dnc_core::registry::RegistryKind;
@@ -277,15 +278,7 @@ async fn stalled_watcher_gets_snapshot_instead_of_backlog() -> Result<()> {
 }
 
 fn foreign_catalog() -> Catalog {
-    let mut catalog = Catalog::default();
-    catalog.apply(Change::Bootstrap(BootstrapConfig {
-        cluster: 9,
-        log_key: [0; 32],
-        shards: 16,
-        replication: 3,
-        initial_nodes: 3,
-    }));
-    catalog
+    CatalogBuilder::new(BootstrapConfig { cluster: 9, shards: 16, ..CONFIG }).build()
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -97,11 +97,11 @@ impl Catalog {
 
 #[cfg(test)]
 mod tests {
-    use super::super::bootstrapped;
     use super::*;
     use crate::catalog::access::KeyId;
     use crate::catalog::audit::{RecordingMode, TenantAuditPolicy};
     use crate::catalog::tenant::{DEFAULT_TENANT_ID, ListTerms};
+    use crate::catalog::testing::bootstrapped;
 
     fn catalog_with_open_log() -> Catalog {
         let mut catalog = Catalog { level: audit::AUDIT_LEVEL, ..bootstrapped() };

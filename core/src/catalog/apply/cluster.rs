@@ -142,8 +142,8 @@ impl Catalog {
 
 #[cfg(test)]
 mod tests {
-    use super::super::bootstrapped;
     use super::*;
+    use crate::catalog::testing::bootstrapped;
     use crate::catalog::{Change, NodeMode};
 
     fn addresses_on(host: &str) -> NodeAddresses {

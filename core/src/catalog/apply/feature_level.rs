@@ -68,8 +68,8 @@ impl Catalog {
 
 #[cfg(test)]
 mod tests {
-    use super::super::bootstrapped;
     use super::*;
+    use crate::catalog::testing::bootstrapped;
     use crate::catalog::{Change, NewRegistry, NodeAddresses};
     use crate::policy::RelationshipMonths;
     use crate::registry::{RegistryKind, Settings};

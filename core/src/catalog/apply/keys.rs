@@ -134,9 +134,9 @@ impl Catalog {
 
 #[cfg(test)]
 mod tests {
-    use super::super::bootstrapped;
     use super::*;
     use crate::catalog::access::Role;
+    use crate::catalog::testing::bootstrapped;
     use crate::catalog::{Change, RestoreRecord};
 
     const CLUSTER_KEY: [u8; 32] = [0; 32];

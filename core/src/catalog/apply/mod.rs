@@ -214,17 +214,3 @@ impl Catalog {
         Ok(Decision::Done { revision: self.revision })
     }
 }
-
-/// A catalog bootstrapped with 2 shards, 3 replicas per shard and no nodes.
-#[cfg(test)]
-pub(super) fn bootstrapped() -> Catalog {
-    let mut catalog = Catalog::default();
-    catalog.apply(Change::Bootstrap(crate::catalog::BootstrapConfig {
-        cluster: 1,
-        log_key: [0; 32],
-        shards: 2,
-        replication: 3,
-        initial_nodes: 3,
-    }));
-    catalog
-}

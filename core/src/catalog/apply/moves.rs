@@ -194,24 +194,12 @@ fn replicas_mut(map: &mut ShardMap, shard: ShardId) -> Option<&mut Vec<NodeId>> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::catalog::{BootstrapConfig, Change, NodeAddresses};
+    use crate::catalog::Change;
+    use crate::catalog::testing::{CatalogBuilder, register_node};
 
     /// 2 shards on nodes 1, 2 and 3. Node 4 has no replicas.
     fn catalog() -> Catalog {
-        let mut catalog = Catalog::default();
-        let config = BootstrapConfig { cluster: 1, log_key: [0; 32], shards: 2, replication: 3, initial_nodes: 3 };
-        catalog.apply(Change::Bootstrap(config));
-        for node in 1..=4u128 {
-            let addresses = NodeAddresses { service: format!("n{node}:1"), raft: format!("n{node}:2") };
-            catalog.apply(Change::RegisterNode {
-                incarnation: node,
-                addresses,
-                zone: String::new(),
-                release: Default::default(),
-            });
-        }
-        catalog.apply(Change::PlaceShards(ShardMap { replicas: vec![vec![1, 2, 3]; 2] }));
-        catalog
+        CatalogBuilder::default().nodes(4).place_shards(&[[1, 2, 3]; 2]).build()
     }
 
     fn plan_info() -> PlanInfo {
@@ -323,13 +311,7 @@ mod tests {
         assert!(matches!(catalog.apply(retire(4)), Decision::Done { .. }));
         assert!(!catalog.nodes.contains_key(&4) && catalog.rebalance.node_modes.len() == 1);
         assert_eq!(catalog.apply(retire(9)), Decision::Rejected(CatalogRejection::UnknownNode(9)));
-        let addresses = NodeAddresses { service: "n5:1".into(), raft: "n5:2".into() };
-        let joined = catalog.apply(Change::RegisterNode {
-            incarnation: 5,
-            addresses,
-            zone: String::new(),
-            release: Default::default(),
-        });
+        let joined = catalog.apply(register_node(5, ""));
         assert!(matches!(joined, Decision::Node { id: 5, .. }), "IDs must not be reused: {joined:?}");
     }
 }

@@ -160,24 +160,18 @@ fn invalid_recovery(reason: &str) -> CatalogRejection {
 mod tests {
     use proptest::prelude::*;
 
-    use super::super::bootstrapped;
     use super::*;
     use crate::base::ids::Position;
-    use crate::catalog::{Change, Move, NodeAddresses, PlanInfo, ShardMap};
+    use crate::catalog::testing::{CatalogBuilder, register_node};
+    use crate::catalog::{Change, Move, PlanInfo};
 
     /// Shard 0 on nodes 1, 2 and 3, and shard 1 on nodes 3, 4 and 5. Node 6 has no replicas.
     fn catalog() -> Catalog {
-        let mut catalog = bootstrapped();
-        (1..=6).for_each(|node| {
-            join(&mut catalog, node);
-        });
-        catalog.apply(Change::PlaceShards(ShardMap { replicas: vec![vec![1, 2, 3], vec![3, 4, 5]] }));
-        catalog
+        CatalogBuilder::default().nodes(6).place_shards(&[[1, 2, 3], [3, 4, 5]]).build()
     }
 
     fn join(catalog: &mut Catalog, incarnation: u128) -> Decision {
-        let addresses = NodeAddresses { service: format!("n{incarnation}:1"), raft: format!("n{incarnation}:2") };
-        catalog.apply(Change::RegisterNode { incarnation, addresses, zone: String::new(), release: Default::default() })
+        catalog.apply(register_node(incarnation, ""))
     }
 
     fn survivor(shard: u32, node: NodeId, generation: u64) -> Survivor {

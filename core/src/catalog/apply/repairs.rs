@@ -73,22 +73,11 @@ impl Catalog {
 mod tests {
     use super::*;
     use crate::base::ids::RequestId;
-    use crate::catalog::{BootstrapConfig, Change, Move, NodeAddresses, PlanInfo, ShardMap};
+    use crate::catalog::testing::CatalogBuilder;
+    use crate::catalog::{Change, Move, PlanInfo, ShardMap};
 
     fn catalog() -> Catalog {
-        let mut catalog = Catalog::default();
-        let config = BootstrapConfig { cluster: 1, log_key: [0; 32], shards: 2, replication: 3, initial_nodes: 3 };
-        catalog.apply(Change::Bootstrap(config));
-        for node in 1..=4u128 {
-            let addresses = NodeAddresses { service: format!("n{node}:1"), raft: format!("n{node}:2") };
-            catalog.apply(Change::RegisterNode {
-                incarnation: node,
-                addresses,
-                zone: String::new(),
-                release: Default::default(),
-            });
-        }
-        catalog
+        CatalogBuilder::default().nodes(4).build()
     }
 
     fn is_accepted(decision: &Decision) -> bool {

@@ -110,9 +110,9 @@ impl Catalog {
 
 #[cfg(test)]
 mod tests {
-    use super::super::bootstrapped;
     use super::*;
     use crate::catalog::ReplacementState::{Contested, Lifted, Stopped};
+    use crate::catalog::testing::bootstrapped;
     use crate::catalog::{Change, Fence};
 
     #[test]

@@ -74,29 +74,15 @@ mod tests {
     use super::*;
     use crate::base::ids::RequestId;
     use crate::catalog::moves::FinishedPlan;
-    use crate::catalog::{BootstrapConfig, Change, NodeAddresses, PlanInfo, ShardMap};
+    use crate::catalog::testing::{CONFIG, CatalogBuilder};
+    use crate::catalog::{BootstrapConfig, PlanInfo};
 
     /// Builds a catalog with all 4 shards on `nodes`. Nodes 1 and 4 share a zone.
     fn catalog_with_replicas(nodes: [NodeId; 3]) -> Catalog {
-        let mut catalog = Catalog::default();
-        catalog.apply(Change::Bootstrap(BootstrapConfig {
-            cluster: 1,
-            log_key: [0; 32],
-            shards: 4,
-            replication: 3,
-            initial_nodes: 3,
-        }));
-        for (incarnation, zone) in (1..).zip(["a", "b", "c", "a"]) {
-            let addresses = NodeAddresses { service: format!("n{incarnation}:1"), raft: format!("n{incarnation}:2") };
-            catalog.apply(Change::RegisterNode {
-                incarnation,
-                addresses,
-                zone: zone.into(),
-                release: Default::default(),
-            });
-        }
-        catalog.apply(Change::PlaceShards(ShardMap { replicas: vec![nodes.to_vec(); 4] }));
-        catalog
+        CatalogBuilder::new(BootstrapConfig { shards: 4, ..CONFIG })
+            .nodes_in_zones(&["a", "b", "c", "a"])
+            .place_shards(&[nodes; 4])
+            .build()
     }
 
     fn move_targets(catalog: &Catalog, stable: &[NodeId], auto_rebalance: bool, now_ms: u64) -> Vec<NodeId> {

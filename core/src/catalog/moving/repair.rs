@@ -124,31 +124,16 @@ impl fmt::Display for RepairBlocker {
 mod tests {
     use super::*;
     use crate::base::ids::RequestId;
-    use crate::catalog::{BootstrapConfig, Change, Decision, NodeAddresses, PlanInfo, ShardMap};
+    use crate::catalog::testing::{CatalogBuilder, apply_ok};
+    use crate::catalog::{Change, PlanInfo};
 
     /// Two shards on nodes 1, 2 and 3. Node 4 has no replicas.
     fn catalog() -> Catalog {
-        let mut catalog = Catalog::default();
-        let config = BootstrapConfig { cluster: 1, log_key: [0; 32], shards: 2, replication: 3, initial_nodes: 3 };
-        apply(&mut catalog, Change::Bootstrap(config));
-        for node in 1..=4u128 {
-            let addresses = NodeAddresses { service: format!("n{node}:1"), raft: format!("n{node}:2") };
-            apply(
-                &mut catalog,
-                Change::RegisterNode { incarnation: node, addresses, zone: String::new(), release: Default::default() },
-            );
-        }
-        apply(&mut catalog, Change::PlaceShards(ShardMap { replicas: vec![vec![1, 2, 3]; 2] }));
-        catalog
-    }
-
-    fn apply(catalog: &mut Catalog, change: Change) {
-        let decision = catalog.apply(change);
-        assert!(!matches!(decision, Decision::Rejected(_)), "{decision:?}");
+        CatalogBuilder::default().nodes(4).place_shards(&[[1, 2, 3]; 2]).build()
     }
 
     fn report_corruption(catalog: &mut Catalog, node: NodeId) {
-        apply(catalog, Change::ReportCorruption { incarnation: u128::from(node) });
+        apply_ok(catalog, Change::ReportCorruption { incarnation: u128::from(node) });
     }
 
     fn leaders(eligible: [&[NodeId]; 2]) -> Vec<ShardLeadership> {
@@ -180,7 +165,7 @@ mod tests {
         let mut catalog = catalog();
         report_corruption(&mut catalog, 3);
         report_corruption(&mut catalog, 4);
-        apply(&mut catalog, Change::GrantRepair { node: 4 });
+        apply_ok(&mut catalog, Change::GrantRepair { node: 4 });
         let all = leaders([&[1, 2], &[1, 2]]);
         assert_eq!(next_step(&catalog, 3, &all, 1), Some(RepairStep::Wait(RepairBlocker::OtherRepair(4))));
         assert_eq!(next_step(&catalog, 3, &all, 2), Some(RepairStep::Grant));
@@ -193,21 +178,21 @@ mod tests {
     fn replicas_move_to_successor_before_retirement() {
         let mut catalog = catalog();
         report_corruption(&mut catalog, 3);
-        apply(&mut catalog, Change::GrantRepair { node: 3 });
+        apply_ok(&mut catalog, Change::GrantRepair { node: 3 });
         assert_eq!(next_step(&catalog, 3, &[], 1), Some(RepairStep::Wait(RepairBlocker::Successor)));
-        apply(&mut catalog, Change::RecordNodeRepair { old_incarnation: 3, incarnation: 4 });
+        apply_ok(&mut catalog, Change::RecordNodeRepair { old_incarnation: 3, incarnation: 4 });
         let Some(RepairStep::Move(moves)) = next_step(&catalog, 3, &[], 1) else {
             panic!("expected moves to the successor")
         };
         assert_eq!(moves, [0, 1].map(|shard| Move { shard: ShardId(shard), to: 4, from: 3 }));
         let info = PlanInfo { reason: "test".into(), throttle: 0, created_ms: 1 };
-        apply(&mut catalog, Change::AdoptPlan { id: RequestId(1), info, moves: moves.clone() });
+        apply_ok(&mut catalog, Change::AdoptPlan { id: RequestId(1), info, moves: moves.clone() });
         assert_eq!(next_step(&catalog, 3, &[], 1), Some(RepairStep::Wait(RepairBlocker::Plan)));
         for step in moves {
-            apply(&mut catalog, Change::FinishMove { plan: RequestId(1), step, now_ms: 2 });
+            apply_ok(&mut catalog, Change::FinishMove { plan: RequestId(1), step, now_ms: 2 });
         }
         assert_eq!(next_step(&catalog, 3, &[], 1), Some(RepairStep::Retire));
-        apply(&mut catalog, Change::RetireNode { node: 3 });
+        apply_ok(&mut catalog, Change::RetireNode { node: 3 });
         assert_eq!(next_step(&catalog, 3, &[], 1), None);
     }
 
@@ -215,9 +200,9 @@ mod tests {
     fn ineligible_successor_needs_manual_plan() {
         let mut catalog = catalog();
         report_corruption(&mut catalog, 3);
-        apply(&mut catalog, Change::GrantRepair { node: 3 });
-        apply(&mut catalog, Change::RecordNodeRepair { old_incarnation: 3, incarnation: 4 });
-        apply(&mut catalog, Change::SetNodeMode { node: 4, mode: NodeMode::Draining });
+        apply_ok(&mut catalog, Change::GrantRepair { node: 3 });
+        apply_ok(&mut catalog, Change::RecordNodeRepair { old_incarnation: 3, incarnation: 4 });
+        apply_ok(&mut catalog, Change::SetNodeMode { node: 4, mode: NodeMode::Draining });
         assert_eq!(next_step(&catalog, 3, &[], 1), Some(RepairStep::Wait(RepairBlocker::ManualPlan)));
     }
 }

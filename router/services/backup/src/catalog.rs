@@ -169,6 +169,7 @@ mod tests {
 
     use dnc_core::base::ids::{RegistryId, RequestId, TenantId};
     use dnc_core::catalog::tenant::{ListTerms, RequiredCoverage, Subscriptions};
+    use dnc_core::catalog::testing::{CatalogBuilder, SINGLE_NODE_CONFIG, apply_ok, bootstrapped};
     use dnc_core::catalog::{BootstrapConfig, Change, Decision, NewRegistry, RestoreRecord};
     use dnc_core::number::area::{Area, AreaSet};
     use dnc_core::registry::rule::Pattern;
@@ -180,17 +181,9 @@ mod tests {
 
     use super::*;
 
-    fn apply_ok(catalog: &mut Catalog, change: Change) -> Decision {
-        let decision = catalog.apply(change);
-        assert!(!matches!(decision, Decision::Rejected(_)), "{decision:?}");
-        decision
-    }
-
     /// Builds a catalog with every kind of content.
     fn populated_catalog() -> Catalog {
-        let mut catalog = Catalog::default();
-        let config = BootstrapConfig { cluster: 1, log_key: [0; 32], shards: 2, replication: 3, initial_nodes: 3 };
-        apply_ok(&mut catalog, Change::Bootstrap(config));
+        let mut catalog = bootstrapped();
         let key = SealedKey { nonce: [9; 12], ciphertext: vec![1, 2, 255] };
         let fetch = FetchSettings { url: "s3://lists/x".into(), lookup_url: String::new(), key: Some(key) };
         let schedule = Some(Schedule { cron: "0 3 * * *".into(), time_zone: "UTC".into() });
@@ -265,9 +258,7 @@ mod tests {
     fn new_cluster_restores_only_the_active_version() {
         let old = populated_catalog();
         let saved = CatalogBackup::from_catalog(&old);
-        let mut new = Catalog::default();
-        let config = BootstrapConfig { cluster: 2, log_key: [0; 32], shards: 5, replication: 1, initial_nodes: 1 };
-        apply_ok(&mut new, Change::Bootstrap(config));
+        let mut new = CatalogBuilder::new(BootstrapConfig { cluster: 2, shards: 5, ..SINGLE_NODE_CONFIG }).build();
         let backup = RequestId(5);
         apply_ok(&mut new, Change::BeginRestore { backup });
         for part in saved.restore_parts() {

@@ -211,9 +211,10 @@ fn or_none(text: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use dnc_core::base::ids::RequestId;
+    use dnc_core::catalog::testing::apply_ok;
     use dnc_core::catalog::{Catalog, Change, PlanInfo};
 
-    use super::super::fixture::{FakeReports, apply_change, four_node_catalog};
+    use super::super::fixture::{FakeReports, four_node_catalog};
     use super::*;
 
     /// Returns a catalog in which shard 0 is moving from node 3 to node 4.
@@ -221,8 +222,8 @@ mod tests {
         let mut catalog = four_node_catalog();
         let replica_move = Move { shard: ShardId(0), to: 4, from: 3 };
         let info = PlanInfo { reason: "drain node 3".into(), throttle: 0, created_ms: 0 };
-        apply_change(&mut catalog, Change::SetNodeMode { node: 3, mode: NodeMode::Draining });
-        apply_change(&mut catalog, Change::AdoptPlan { id: RequestId(7), info, moves: vec![replica_move] });
+        apply_ok(&mut catalog, Change::SetNodeMode { node: 3, mode: NodeMode::Draining });
+        apply_ok(&mut catalog, Change::AdoptPlan { id: RequestId(7), info, moves: vec![replica_move] });
         catalog
     }
 

@@ -3,7 +3,8 @@
 //! In a report, `ailment` is a disk problem, and `has_view` means that the active lists are in memory.
 
 use dnc_core::base::ids::NodeId;
-use dnc_core::catalog::{BootstrapConfig, Catalog, Change, Decision, NodeAddresses, ShardMap};
+use dnc_core::catalog::Catalog;
+use dnc_core::catalog::testing::CatalogBuilder;
 use dnc_proto::internal as wire;
 
 use dnc_cluster::NodeReplicas;
@@ -15,37 +16,7 @@ pub struct FakeReports {
 
 /// Returns a catalog with 2 shards on nodes 1, 2 and 3, and an empty node 4. Each node is in its own zone.
 pub fn four_node_catalog() -> Catalog {
-    let mut catalog = Catalog::default();
-    apply_change(
-        &mut catalog,
-        Change::Bootstrap(BootstrapConfig {
-            cluster: 1,
-            log_key: [0; 32],
-            shards: 2,
-            replication: 3,
-            initial_nodes: 3,
-        }),
-    );
-    for node in 1..=4u128 {
-        let addresses = NodeAddresses { service: format!("n{node}:1"), raft: format!("n{node}:2") };
-        apply_change(
-            &mut catalog,
-            Change::RegisterNode {
-                incarnation: node,
-                addresses,
-                zone: format!("z{node}"),
-                release: Default::default(),
-            },
-        );
-    }
-    apply_change(&mut catalog, Change::PlaceShards(ShardMap { replicas: vec![vec![1, 2, 3]; 2] }));
-    catalog
-}
-
-/// Applies a catalog change, and panics if it is rejected.
-pub fn apply_change(catalog: &mut Catalog, change: Change) {
-    let decision = catalog.apply(change);
-    assert!(!matches!(decision, Decision::Rejected(_)), "{decision:?}");
+    CatalogBuilder::default().nodes_in_zones(&["z1", "z2", "z3", "z4"]).place_shards(&[[1, 2, 3]; 2]).build()
 }
 
 // === impl FakeReports ===

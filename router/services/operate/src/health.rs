@@ -170,9 +170,10 @@ impl Severity {
 #[cfg(test)]
 mod tests {
     use dnc_core::base::ids::RequestId;
+    use dnc_core::catalog::testing::apply_ok;
     use dnc_core::catalog::{Catalog, Change, LastIds, NodeMode, RestoreRecord};
 
-    use super::super::fixture::{FakeReports, apply_change, four_node_catalog};
+    use super::super::fixture::{FakeReports, four_node_catalog};
     use super::*;
 
     fn diagnose(catalog: &Catalog, reports: &FakeReports) -> (bool, usize, Vec<Problem>) {
@@ -239,11 +240,11 @@ mod tests {
     #[test]
     fn drained_or_lost_node_is_reported_with_next_step() {
         let mut catalog = four_node_catalog();
-        apply_change(&mut catalog, Change::SetNodeMode { node: 4, mode: NodeMode::Draining });
+        apply_ok(&mut catalog, Change::SetNodeMode { node: 4, mode: NodeMode::Draining });
         let (healthy, _, problems) = diagnose(&catalog, &FakeReports::healthy(&catalog));
         assert!(healthy);
         assert_problem(&problems, Severity::Notice, "node 4 is drained", "decommission 4");
-        apply_change(&mut catalog, Change::SetNodeMode { node: 3, mode: NodeMode::Lost });
+        apply_ok(&mut catalog, Change::SetNodeMode { node: 3, mode: NodeMode::Lost });
         let (healthy, _, problems) = diagnose(&catalog, &FakeReports::healthy(&catalog).with_node_down(3));
         assert!(!healthy);
         assert_problem(&problems, Severity::Degraded, "to move off, but no plan is running", "recommission 3");
@@ -266,14 +267,14 @@ mod tests {
     #[test]
     fn corrupt_node_is_reported_at_each_repair_stage() {
         let mut catalog = four_node_catalog();
-        apply_change(&mut catalog, Change::ReportCorruption { incarnation: 3 });
+        apply_ok(&mut catalog, Change::ReportCorruption { incarnation: 3 });
         let (healthy, _, problems) = diagnose(&catalog, &FakeReports::healthy(&catalog));
         assert!(!healthy);
         assert_problem(&problems, Severity::Degraded, "node 3 found corrupt data and is waiting", "quorum of intact");
-        apply_change(&mut catalog, Change::GrantRepair { node: 3 });
+        apply_ok(&mut catalog, Change::GrantRepair { node: 3 });
         let (_, _, problems) = diagnose(&catalog, &FakeReports::healthy(&catalog).with_node_down(3));
         assert_problem(&problems, Severity::Degraded, "node 3 found corrupt data and is discarding it", "replace 3");
-        apply_change(&mut catalog, Change::RecordNodeRepair { old_incarnation: 3, incarnation: 4 });
+        apply_ok(&mut catalog, Change::RecordNodeRepair { old_incarnation: 3, incarnation: 4 });
         let (_, _, problems) = diagnose(&catalog, &FakeReports::healthy(&catalog).with_node_down(3));
         assert_problem(&problems, Severity::Degraded, "rejoined as node 4", "replace 3");
     }
@@ -281,7 +282,7 @@ mod tests {
     #[test]
     fn restore_in_progress_is_down_with_resume_advice() {
         let mut catalog = four_node_catalog();
-        apply_change(&mut catalog, Change::BeginRestore { backup: RequestId(5) });
+        apply_ok(&mut catalog, Change::BeginRestore { backup: RequestId(5) });
         let (healthy, _, problems) = diagnose(&catalog, &FakeReports::healthy(&catalog));
         assert!(!healthy);
         assert_problem(&problems, Severity::Down, "a backup is being restored", "dnc backup restore");

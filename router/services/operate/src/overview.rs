@@ -133,9 +133,10 @@ fn problem_to_proto(problem: Problem) -> v1::ClusterProblem {
 #[cfg(test)]
 mod tests {
     use dnc_core::base::ids::{RequestId, ShardId};
+    use dnc_core::catalog::testing::apply_ok;
     use dnc_core::catalog::{Change, Move, PlanInfo};
 
-    use super::super::fixture::{FakeReports, apply_change, four_node_catalog};
+    use super::super::fixture::{FakeReports, four_node_catalog};
     use super::*;
 
     #[test]
@@ -150,8 +151,8 @@ mod tests {
         let mut catalog = four_node_catalog();
         let replica_move = Move { shard: ShardId(1), to: 4, from: 3 };
         let info = PlanInfo { reason: "drain node 3".into(), throttle: 0, created_ms: 0 };
-        apply_change(&mut catalog, Change::SetNodeMode { node: 3, mode: NodeMode::Draining });
-        apply_change(&mut catalog, Change::AdoptPlan { id: RequestId(7), info, moves: vec![replica_move] });
+        apply_ok(&mut catalog, Change::SetNodeMode { node: 3, mode: NodeMode::Draining });
+        apply_ok(&mut catalog, Change::AdoptPlan { id: RequestId(7), info, moves: vec![replica_move] });
         let reports = FakeReports::healthy(&catalog).with_node_down(2);
         let snapshot = ClusterSnapshot::new(&catalog, &reports.nodes);
         let status = status(&snapshot, Vec::new(), 1_000);

@@ -117,10 +117,11 @@ pub fn for_finished_plan(plan: &FinishedPlan) -> v1::PlanProgress {
 #[cfg(test)]
 mod tests {
     use dnc_core::base::ids::{RequestId, ShardId};
+    use dnc_core::catalog::testing::apply_ok;
     use dnc_core::catalog::{Change, PlanInfo};
     use dnc_proto::internal as wire;
 
-    use super::super::fixture::{FakeReports, apply_change, four_node_catalog};
+    use super::super::fixture::{FakeReports, four_node_catalog};
     use super::*;
 
     #[test]
@@ -144,7 +145,7 @@ mod tests {
         let mut catalog = four_node_catalog();
         let moves = [0, 1].map(|shard| Move { shard: ShardId(shard), to: 4, from: 3 });
         let info = PlanInfo { reason: "drain node 3".into(), throttle: 1_000_000, created_ms: 1_000 };
-        apply_change(&mut catalog, Change::AdoptPlan { id: RequestId(7), info, moves: moves.to_vec() });
+        apply_ok(&mut catalog, Change::AdoptPlan { id: RequestId(7), info, moves: moves.to_vec() });
         let progress = |reports: &FakeReports| {
             for_running_plan(
                 catalog.rebalance.plan.as_ref().expect("a plan"),
@@ -186,8 +187,8 @@ mod tests {
         let moves = [0, 1].map(|shard| Move { shard: ShardId(shard), to: 4, from: 3 });
         let info = PlanInfo { reason: "drain node 3".into(), throttle: 0, created_ms: 1_000 };
         let id = RequestId(7);
-        apply_change(&mut catalog, Change::AdoptPlan { id, info, moves: moves.to_vec() });
-        apply_change(&mut catalog, Change::FinishMove { plan: id, step: moves[0], now_ms: 2_000 });
+        apply_ok(&mut catalog, Change::AdoptPlan { id, info, moves: moves.to_vec() });
+        apply_ok(&mut catalog, Change::FinishMove { plan: id, step: moves[0], now_ms: 2_000 });
         let progress = |catalog: &dnc_core::catalog::Catalog| {
             let reports = FakeReports::healthy(catalog);
             for_running_plan(
@@ -200,10 +201,10 @@ mod tests {
         assert_eq!((current.moves, current.done, current.left, current.state.as_str()), (2, 1, 1, "carried out"));
         // Half of the plan took 8 seconds.
         assert_eq!((current.seconds_left, current.time_is_assumed), (Some(8), false));
-        apply_change(&mut catalog, Change::CancelPlan { id });
+        apply_ok(&mut catalog, Change::CancelPlan { id });
         let current = progress(&catalog);
         assert_eq!((current.seconds_left, current.state.as_str()), (None, "cancelling"));
-        apply_change(&mut catalog, Change::DropMove { plan: id, step: moves[1], now_ms: 12_000 });
+        apply_ok(&mut catalog, Change::DropMove { plan: id, step: moves[1], now_ms: 12_000 });
         let finished = for_finished_plan(&catalog.rebalance.finished_plans[0]);
         assert_eq!((finished.done, finished.dropped, finished.state.as_str()), (1, 1, "cancelled"));
         assert_eq!(finished.ended_at.as_deref(), Some("1970-01-01T00:00:12Z"));

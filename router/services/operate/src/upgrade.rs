@@ -134,12 +134,14 @@ fn upgrade_step(member: &v1::ClusterMember, newest: &v1::ClusterMember) -> Strin
 
 #[cfg(test)]
 mod tests {
+    use dnc_core::catalog::testing::apply_ok;
+
     use dnc_cluster::testing::FakeCluster;
     use dnc_core::base::failure::{Failure, FailureKind};
     use dnc_core::base::release::Release;
     use dnc_proto::internal::{Router, VoterSeen};
 
-    use super::super::fixture::{apply_change, four_node_catalog};
+    use super::super::fixture::four_node_catalog;
     use super::*;
 
     /// Creates 4 nodes, 3 voters and some routers whose releases have the given feature levels.
@@ -185,10 +187,10 @@ mod tests {
                 .starts_with("wait a few seconds: the feature level rises to 1")
         );
         let (mut catalog, voters) = cluster([1; 4], [Some(1); 3], &[1]);
-        apply_change(&mut catalog, Change::HoldLevel { cap: Some(0) });
+        apply_ok(&mut catalog, Change::HoldLevel { cap: Some(0) });
         assert!(build_status(&catalog, &voters).left[0].contains("--finalize"));
-        apply_change(&mut catalog, Change::HoldLevel { cap: None });
-        apply_change(&mut catalog, Change::RaiseLevel { to: 1 });
+        apply_ok(&mut catalog, Change::HoldLevel { cap: None });
+        apply_ok(&mut catalog, Change::RaiseLevel { to: 1 });
         assert!(build_status(&catalog, &voters).left.is_empty());
     }
 
@@ -196,7 +198,7 @@ mod tests {
     fn lost_node_is_not_a_member() {
         let (mut catalog, voters) = cluster([1, 1, 1, 0], [Some(1); 3], &[]);
         assert_eq!(members(&catalog, &voters, &[]).len(), 7);
-        apply_change(&mut catalog, Change::SetNodeMode { node: 4, mode: NodeMode::Lost });
+        apply_ok(&mut catalog, Change::SetNodeMode { node: 4, mode: NodeMode::Lost });
         assert_eq!(members(&catalog, &voters, &[]).len(), 6);
         assert!(build_status(&catalog, &voters).left[0].starts_with("wait"));
     }

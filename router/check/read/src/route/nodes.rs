@@ -280,30 +280,14 @@ fn health(entry: Option<&(Health, Instant)>, now: Instant) -> Health {
 
 #[cfg(test)]
 mod tests {
-    use dnc_core::catalog::{BootstrapConfig, Change, NodeAddresses};
+    use dnc_core::catalog::BootstrapConfig;
+    use dnc_core::catalog::testing::{CONFIG, CatalogBuilder};
     use dnc_tls::Tls;
 
     use super::*;
 
     fn three_node_catalog() -> Catalog {
-        let mut catalog = Catalog::default();
-        catalog.apply(Change::Bootstrap(BootstrapConfig {
-            cluster: 10,
-            log_key: [0; 32],
-            shards: 1,
-            replication: 3,
-            initial_nodes: 3,
-        }));
-        for node in 1..=3u128 {
-            let addresses = NodeAddresses { service: format!("n{node}:1"), raft: format!("n{node}:2") };
-            catalog.apply(Change::RegisterNode {
-                incarnation: node,
-                addresses,
-                zone: String::new(),
-                release: Default::default(),
-            });
-        }
-        catalog
+        CatalogBuilder::new(BootstrapConfig { cluster: 10, shards: 1, ..CONFIG }).nodes(3).build()
     }
 
     #[tokio::test]

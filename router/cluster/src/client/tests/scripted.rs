@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_core::base::ids::NodeId;
-use dnc_core::catalog::{BootstrapConfig, Catalog, Change, Decision, NodeAddresses, ShardMap};
+use dnc_core::catalog::testing::{CONFIG, CatalogBuilder, apply_ok};
+use dnc_core::catalog::{BootstrapConfig, Catalog, Change, NodeAddresses, ShardMap};
 use dnc_core::codec;
 use dnc_core::registry::{RegistryKind, Settings};
 use dnc_core::shard::command::ShardReply;
@@ -184,40 +185,24 @@ impl ScriptedCluster {
 
 /// Builds the catalog of a cluster with 3 nodes at these addresses.
 pub fn bootstrap_catalog(addresses: &[&str]) -> Catalog {
-    let mut catalog = Catalog::default();
-    apply_change(
-        &mut catalog,
-        Change::Bootstrap(BootstrapConfig {
-            cluster: CLUSTER_ID,
-            log_key: [0; 32],
-            shards: 1,
-            replication: 3,
-            initial_nodes: 3,
-        }),
-    );
+    let mut catalog = CatalogBuilder::new(BootstrapConfig { cluster: CLUSTER_ID, shards: 1, ..CONFIG }).build();
     for (incarnation, address) in (1..).zip(addresses) {
         let addresses = NodeAddresses { service: (*address).into(), raft: format!("raft-{incarnation}:1") };
-        apply_change(
+        apply_ok(
             &mut catalog,
             Change::RegisterNode { incarnation, addresses, zone: String::new(), release: Default::default() },
         );
     }
-    apply_change(&mut catalog, Change::PlaceShards(ShardMap { replicas: vec![vec![1, 2, 3]] }));
+    apply_ok(&mut catalog, Change::PlaceShards(ShardMap { replicas: vec![vec![1, 2, 3]] }));
     let federal = dnc_core::catalog::NewRegistry {
         settings: Settings::default(),
         ..dnc_core::catalog::NewRegistry::named("federal", RegistryKind::Federal)
     };
-    apply_change(&mut catalog, Change::CreateRegistry(federal));
+    apply_ok(&mut catalog, Change::CreateRegistry(federal));
     let internal = dnc_core::catalog::NewRegistry::named("internal", RegistryKind::Internal);
-    apply_change(&mut catalog, Change::CreateRegistry(internal));
+    apply_ok(&mut catalog, Change::CreateRegistry(internal));
     activate_empty_federal_list(&mut catalog);
     catalog
-}
-
-fn apply_change(catalog: &mut Catalog, change: Change) -> Decision {
-    let decision = catalog.apply(change);
-    assert!(!matches!(decision, Decision::Rejected(_)), "{decision:?}");
-    decision
 }
 
 // === impl Service ===

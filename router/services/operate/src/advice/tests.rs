@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use dnc_cluster::testing::FakeCluster;
 use dnc_core::base::ids::{NodeId, Position, RequestId, ShardId};
 use dnc_core::catalog::moving::plan;
+use dnc_core::catalog::testing::apply_ok;
 use dnc_core::catalog::{Catalog, Change, NodeAddresses, NodeMode, PlanInfo, Survivor};
 use dnc_proto::internal::VoterState;
 use dnc_proto::v1::{self, explain_request::What};
@@ -13,7 +14,7 @@ use rand::rngs::StdRng;
 use rand::seq::IteratorRandom;
 use rand::{Rng, SeedableRng};
 
-use crate::fixture::{FakeReports, apply_change, four_node_catalog};
+use crate::fixture::{FakeReports, four_node_catalog};
 use crate::{ClusterAdmin, Error};
 
 const SEEDS: u64 = 2_000;
@@ -157,12 +158,12 @@ async fn every_advised_command_is_accepted_in_the_state_that_it_is_advised_in() 
 /// Returns the status of a cluster that rebuilds node 3 on node 4, while the nodes in `down` do not respond.
 async fn status_during_rebuild(down: &[NodeId], is_canceled: bool) -> v1::ClusterStatus {
     let (mut catalog, id) = (four_node_catalog(), RequestId(7));
-    apply_change(&mut catalog, Change::SetNodeMode { node: 3, mode: NodeMode::Lost });
+    apply_ok(&mut catalog, Change::SetNodeMode { node: 3, mode: NodeMode::Lost });
     let moves = plan::plan(&catalog.replica_slots(), &plan::plan_nodes(&catalog, &BTreeSet::new())).expect("a plan");
     let info = PlanInfo { reason: String::new(), throttle: 0, created_ms: 0 };
-    apply_change(&mut catalog, Change::AdoptPlan { id, info, moves });
+    apply_ok(&mut catalog, Change::AdoptPlan { id, info, moves });
     if is_canceled {
-        apply_change(&mut catalog, Change::CancelPlan { id });
+        apply_ok(&mut catalog, Change::CancelPlan { id });
     }
     let fake = FakeCluster::empty();
     let reports = down.iter().fold(FakeReports::healthy(&catalog), |reports, node| reports.with_node_down(*node));

@@ -222,25 +222,15 @@ pub fn confirmation_text(shards: &BTreeSet<ShardId>, nodes: &BTreeSet<NodeId>) -
 
 #[cfg(test)]
 mod tests {
-    use dnc_core::catalog::{BootstrapConfig, Catalog, Change, NodeAddresses, ShardMap};
+    use dnc_core::catalog::Catalog;
+    use dnc_core::catalog::testing::CatalogBuilder;
 
-    use super::super::super::fixture::{FakeReports, apply_change};
+    use super::super::super::fixture::FakeReports;
     use super::*;
 
     /// Shard 0 is on nodes 1, 2 and 3, and shard 1 is on nodes 1, 2 and 5. Node 4 is empty.
     fn five_node_catalog() -> Catalog {
-        let mut catalog = Catalog::default();
-        let config = BootstrapConfig { cluster: 1, log_key: [0; 32], shards: 2, replication: 3, initial_nodes: 3 };
-        apply_change(&mut catalog, Change::Bootstrap(config));
-        for node in 1..=5u128 {
-            let addresses = NodeAddresses { service: format!("n{node}:1"), raft: format!("n{node}:2") };
-            apply_change(
-                &mut catalog,
-                Change::RegisterNode { incarnation: node, addresses, zone: String::new(), release: Default::default() },
-            );
-        }
-        apply_change(&mut catalog, Change::PlaceShards(ShardMap { replicas: vec![vec![1, 2, 3], vec![1, 2, 5]] }));
-        catalog
+        CatalogBuilder::default().nodes(5).place_shards(&[[1, 2, 3], [1, 2, 5]]).build()
     }
 
     fn assess_with(reports: impl FnOnce(FakeReports) -> FakeReports) -> (Assessment, v1::RecoveryPreview) {
