@@ -1,12 +1,8 @@
 //! Benchmarks of lookups inside one replica: Bloom filter miss, opt-out hit, list hit and miss with 50 million numbers
 //! in memory, and batches of 1,000.
 
-#[path = "../tests/common/mod.rs"]
-mod common;
-
 use std::hint::black_box;
 
-use common::TestReplica;
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use dnc_core::base::ids::{RegistryId, RequestId, TenantId, VersionId};
 use dnc_core::catalog::view::{ActiveVersion, View, ViewRegistry};
@@ -16,6 +12,7 @@ use dnc_core::optouts::suppression::{Origin, Suppression};
 use dnc_core::registry::{Coverage, RegistryKind, Settings, SourceFile};
 use dnc_core::shard::command::{Addition, BlockRun, ShardCommand, ShardReply};
 use dnc_core::shard::query::{SearchIndex, ShardQuery, SuppressionSearch};
+use dnc_node::testing::TestReplica;
 use dnc_proto::internal::SuppressionDetails;
 use prost::Message;
 use rand::rngs::StdRng;

@@ -22,8 +22,8 @@ mod run;
 mod scrub;
 mod service;
 pub mod shard;
-#[cfg(test)]
-mod testing;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
 
 pub use self::card::CERTIFICATE_FILE;
 pub use self::error::Error;

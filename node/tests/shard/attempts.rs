@@ -2,8 +2,8 @@
 
 use dnc_core::shard::attempts::{AttemptAction, AttemptReply, AttemptRequest, Limit};
 use dnc_core::shard::command::{ShardCommand, ShardReply};
+use dnc_node::testing::TestReplica;
 
-use crate::common::TestReplica;
 use crate::fixtures::{TENANT, number};
 
 const HOUR_MS: u64 = 3_600_000;

@@ -11,8 +11,8 @@ use dnc_core::number::PhoneNumber;
 use dnc_core::optouts::suppression::Suppression;
 use dnc_core::shard::command::ShardCommand;
 use dnc_core::shard::query::{SearchIndex, SuppressionSearch};
+use dnc_node::testing::{TIMEOUT, TestReplica};
 
-use crate::common::{TIMEOUT, TestReplica};
 use crate::fixtures::{INTERNAL, TENANT, addition, details, number, remove_suppressions, suppressed_many_reply};
 use crate::opt_outs::legacy_addition;
 use crate::searches::all_pages;

@@ -9,8 +9,8 @@ use dnc_core::shard::command::{Refusals, ShardCommand};
 use dnc_core::shard::number_history::HistoryQuery;
 use dnc_core::shard::query::{QueryResponse, ShardQuery};
 use dnc_core::shard::record::Table;
+use dnc_node::testing::TestReplica;
 
-use crate::common::TestReplica;
 use crate::fixtures::{audited, exemption, number, removal};
 use crate::restoring::{export_table, restore_copy};
 

@@ -10,11 +10,11 @@ use dnc_core::optouts::exemption::{Basis, Exemption};
 use dnc_core::optouts::suppression::{Removal, Suppression};
 use dnc_core::shard::command::{Addition, ShardCommand, ShardRejection, ShardReply};
 use dnc_core::shard::query::{QueryResponse, SearchIndex, ShardQuery, SuppressionSearch};
+use dnc_node::testing::TestReplica;
 use dnc_proto::internal::{ExemptionDetails, SuppressionDetails};
 use jiff::civil::date;
 use prost::Message;
 
-use crate::common::TestReplica;
 use crate::fixtures::{TENANT, addition, exemption, grant, number, remove_suppressions, revoke, suppression};
 
 /// 2026-06-01 and 2026-07-01.

@@ -10,11 +10,11 @@ use dnc_core::optouts::exemption::{Basis, Exemption};
 use dnc_core::optouts::suppression::{Removal, Suppression};
 use dnc_core::shard::command::{ShardCommand, ShardRejection, ShardReply};
 use dnc_core::shard::query::{ExemptionSearch, QueryResponse, ShardQuery};
+use dnc_node::testing::TestReplica;
 use dnc_proto::internal::ExemptionDetails;
 use jiff::civil::{Date, date};
 use prost::Message;
 
-use crate::common::TestReplica;
 use crate::fixtures::{TENANT, addition, exemption, grant, number, removal, revoke, suppression};
 
 fn purchase(id: u128, since: Date, source: &str) -> Exemption {

@@ -11,8 +11,8 @@ use dnc_core::shard::changes::{ChangeKind, EntryChange};
 use dnc_core::shard::command::{Attribution, ShardCommand};
 use dnc_core::shard::feed::{FeedEntry, FeedItem, FeedPage, OptOutState, RETENTION_MS, Topic};
 use dnc_core::shard::query::{QueryResponse, ShardQuery};
+use dnc_node::testing::TestReplica;
 
-use crate::common::TestReplica;
 use crate::fixtures::{remove_suppressions, suppress};
 
 fn issued_at(at_ms: u64, command: ShardCommand) -> ShardCommand {

@@ -4,8 +4,8 @@ use dnc_core::base::ids::{RequestId, TenantId};
 use dnc_core::shard::command::{ShardCommand, ShardRejection, ShardReply};
 use dnc_core::shard::job::{Job, JobKind, JobSearch};
 use dnc_core::shard::query::{QueryResponse, ShardQuery};
+use dnc_node::testing::TestReplica;
 
-use crate::common::TestReplica;
 use crate::fixtures::TENANT;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -9,8 +9,8 @@ use dnc_core::shard::cell::{CellName, CoordinationCell};
 use dnc_core::shard::command::{ShardCommand, ShardRejection, ShardReply};
 use dnc_core::shard::journal::{JournalEntry, JournalEvent};
 use dnc_core::shard::query::{QueryResponse, ShardQuery};
+use dnc_node::testing::{TestReplica, wait_until};
 
-use crate::common::TestReplica;
 use crate::fixtures::{audited, exemption, grant, number, remove_suppressions, suppress};
 
 fn journal(replica: &TestReplica) -> Vec<(Position, JournalEntry)> {
@@ -33,7 +33,7 @@ async fn journal_records_changes_and_side_effects_but_not_retries() {
     replica.write(suppress(4, 10)).await;
     replica.stop().await;
     let replica = TestReplica::start(dir.path()).await;
-    crate::common::wait_until("the log is applied", || journal(&replica).len() == 3).await;
+    wait_until("the log is applied", || journal(&replica).len() == 3).await;
     let mut events = Vec::new();
     for (_, entry) in journal(&replica) {
         let JournalEntry::Changes { actor: Actor { key, .. }, changes } = entry else { panic!("{entry:?}") };

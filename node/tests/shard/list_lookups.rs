@@ -7,8 +7,8 @@ use dnc_core::base::ids::{RegistryId, VersionId};
 use dnc_core::catalog::view::View;
 use dnc_core::number::PhoneNumber;
 use dnc_core::shard::command::{ShardCommand, ShardReply};
+use dnc_node::testing::TestReplica;
 
-use crate::common::TestReplica;
 use crate::fixtures::{block_run, view};
 
 const VERSION: VersionId = VersionId(1);

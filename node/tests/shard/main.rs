@@ -2,8 +2,6 @@
 
 mod attempts;
 mod bundles;
-#[path = "../common/mod.rs"]
-mod common;
 mod consent;
 mod erasure;
 mod exemption_imports;

@@ -13,10 +13,10 @@ use dnc_core::optouts::suppression::{Origin, Removal, Scope, Suppression};
 use dnc_core::shard::command::{Addition, ShardCommand, ShardRejection, ShardReply};
 use dnc_core::shard::query::{QueryResponse, ShardQuery};
 use dnc_core::shard::record::Record;
+use dnc_node::testing::{TIMEOUT, TestReplica};
 use jiff::civil::date;
 use serde::Serialize;
 
-use crate::common::{TIMEOUT, TestReplica};
 use crate::fixtures::{
     INTERNAL, TENANT, addition, details, exemption, grant, number, removal, remove_suppressions, revoke, suppress,
     suppressed_reply, suppression,

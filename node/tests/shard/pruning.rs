@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use dnc_core::base::ids::VersionId;
 use dnc_core::number::block::BlockId;
 use dnc_core::shard::command::{ShardCommand, ShardRejection, ShardReply};
+use dnc_node::testing::{TestReplica, count_list_hits};
 
-use crate::common::TestReplica;
 use crate::fixtures::{FEDERAL, number, prune, seal, stage, view};
 use crate::model::{Model, VersionState};
 
@@ -83,7 +83,7 @@ async fn prune_reports_referenced_versions_and_resumes() {
     replica.reload();
     let numbers: Vec<_> = (0..24).map(number).collect();
     let result = replica.shard.lookup(&numbers, Some(&view(Some(VersionId(3)))), 0).expect("lookup");
-    assert_eq!(crate::common::count_list_hits(&result), 24);
+    assert_eq!(count_list_hits(&result), 24);
     assert_eq!(replica.shard.lookup(&numbers, Some(&view(Some(VersionId(2)))), 0).expect("lookup").lists, None);
 
     // The catalog now knows that version 1 is the only ancestor with blocks, and omits version 2.
@@ -108,7 +108,7 @@ async fn prune_reports_referenced_versions_and_resumes() {
     assert_eq!((deleted, still_stored), (1, vec![]));
     replica.reload();
     let result = replica.shard.lookup(&numbers, Some(&view(Some(VersionId(4)))), 0).expect("lookup");
-    assert_eq!(crate::common::count_list_hits(&result), 23);
+    assert_eq!(count_list_hits(&result), 23);
     replica.stop().await;
 }
 

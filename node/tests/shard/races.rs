@@ -14,8 +14,8 @@ use dnc_core::codec;
 use dnc_core::optouts::suppression::{Origin, Suppression};
 use dnc_core::shard::command::{Addition, ShardCommand, ShardReply};
 use dnc_node::shard::{Shard, ShardError};
+use dnc_node::testing::{TIMEOUT, TestReplica, count_list_hits, wait_until};
 
-use crate::common::{TIMEOUT, TestReplica, wait_until};
 use crate::fixtures::{
     INTERNAL, addition, audited, exemption, grant, number, numbers, removal, revoke, seal, stage, suppress,
     suppression, view, without_details,
@@ -175,7 +175,7 @@ async fn concurrent_lookups_see_all_acknowledged_writes() {
                     ids.sort();
                     ids.dedup();
                     assert_eq!(ids.len() as u64, suppressions, "a suppression was returned twice");
-                    assert_eq!(crate::common::count_list_hits(&result), 24);
+                    assert_eq!(count_list_hits(&result), 24);
                     assert_eq!(
                         result.exemptions.iter().map(|hit| &hit.exemption).collect::<Vec<_>>(),
                         [&without_details(&exemption(1 << 64))]

@@ -12,10 +12,10 @@ use dnc_core::optouts::exemption::Exemption;
 use dnc_core::optouts::suppression::{Origin, Scope, Suppression};
 use dnc_core::shard::command::{Addition, BlockEdit, ShardCommand, ShardReply};
 use dnc_core::shard::counts::Counts;
+use dnc_node::testing::TestReplica;
 use jiff::civil::date;
 use proptest::prelude::*;
 
-use crate::common::TestReplica;
 use crate::fixtures::{FEDERAL, INTERNAL, block_run, details, exemption, number, prune, removal, seal};
 use crate::model::{Model, ModelVersion, VersionState};
 use crate::{pruning, restoring, searches};

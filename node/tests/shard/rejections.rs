@@ -12,9 +12,9 @@ use dnc_core::optouts::suppression::{MAX_DETAILS_BYTES, MAX_TEXT_BYTES, Suppress
 use dnc_core::shard::command::{Addition, BlockEdit, MAX_BATCH, ShardCommand, ShardRejection, ShardReply};
 use dnc_core::shard::counts::Counts;
 use dnc_node::shard::{MAX_TENANT_ENTRIES, Shard, ShardError};
+use dnc_node::testing::TestReplica;
 use jiff::civil::date;
 
-use crate::common::TestReplica;
 use crate::fixtures::{
     FEDERAL, TENANT, addition, block_run, details, exemption, grant, number, removal, remove_suppressions, revoke,
     seal, stage, suppress, suppressed_many_reply, suppressed_reply, suppression,

@@ -11,8 +11,8 @@ use dnc_consensus::{ApplyTransaction, Keyspace, LogPosition, MachineError, State
 use dnc_core::base::ids::{ShardId, VersionId};
 use dnc_core::shard::command::{DiffCounts, ShardCommand, ShardRejection, ShardReply};
 use dnc_node::shard::Shard;
+use dnc_node::testing::{TIMEOUT, TestReplica, count_list_hits};
 
-use crate::common::{TIMEOUT, TestReplica};
 use crate::fixtures::{
     FEDERAL, exemption, grant, number, numbers, prune, remove_suppressions, revoke, seal, stage, suppress,
     suppressed_reply, view,
@@ -50,7 +50,7 @@ async fn a_restart_changes_nothing() {
     let after = replica.shard.lookup(&all, Some(&view), 0).expect("lookup");
     assert_eq!(after, before);
     assert_eq!((after.suppressions.len(), after.exemptions.len()), (9, 3));
-    assert_eq!(crate::common::count_list_hits(&after), 20);
+    assert_eq!(count_list_hits(&after), 20);
     // The import resumes. Staging again counts changes against the parent and creates no duplicates.
     let counts = DiffCounts { added: 4, dropped: 4, unchanged: 16 };
     assert_eq!(replica.write(stage(3, &[2, 1], &listed)).await, ShardReply::Staged(counts));

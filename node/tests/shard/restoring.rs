@@ -9,8 +9,8 @@ use dnc_core::optouts::suppression::Suppression;
 use dnc_core::shard::command::{BlockEdit, MAX_BATCH, ShardCommand, ShardRejection, ShardReply};
 use dnc_core::shard::query::{QueryResponse, ShardQuery};
 use dnc_core::shard::record::{Record, Table};
+use dnc_node::testing::TestReplica;
 
-use crate::common::TestReplica;
 use crate::fixtures::{FEDERAL, INTERNAL, audited, exemption, number, numbers, removal, suppress, suppression};
 
 /// Reads all records of a table.

@@ -10,12 +10,12 @@ use dnc_core::shard::command::ShardCommand;
 use dnc_core::shard::query::{QueryResponse, SearchIndex, ShardQuery, SuppressionEntry, SuppressionSearch};
 use dnc_core::verdict::OptOutFinding;
 use dnc_node::shard::ShardError;
+use dnc_node::testing::{TIMEOUT, TestReplica};
 use dnc_proto::internal::SuppressionDetails;
 use jiff::civil::date;
 use proptest::prelude::*;
 use prost::Message;
 
-use crate::common::TestReplica;
 use crate::fixtures::{
     INTERNAL, TENANT, addition, number, numbers, remove_suppressions, suppress, suppressed_many_reply, view,
     without_details,
@@ -309,7 +309,7 @@ async fn search_rejects_invalid_positions_and_reports_end() {
     let QueryResponse::Entries { entries, more: true } = first else { panic!("{first:?}") };
     search.after = Some(entries[0].sort_key.clone());
     search.index = SearchIndex::Number { first: 0, last: u64::MAX };
-    let deadline = std::time::Instant::now() + crate::common::TIMEOUT;
+    let deadline = std::time::Instant::now() + TIMEOUT;
     let result = replica.shard.query(&ShardQuery::Search(search.clone()), deadline);
     assert!(matches!(result, Err(ShardError::InvalidPosition)));
     search.after = Some(vec![1, 2, 3]);

@@ -10,8 +10,8 @@ use dnc_core::shard::command::{Addition, ShardCommand, ShardReply};
 use dnc_core::shard::number_history::{HistoryQuery, NumberHistory};
 use dnc_core::shard::query::{QueryResponse, ShardQuery};
 use dnc_core::shard::record::Table;
+use dnc_node::testing::TestReplica;
 
-use crate::common::TestReplica;
 use crate::fixtures::{INTERNAL, audited, exemption, number, removal};
 use crate::restoring::{export_table, restore_copy};
 
