@@ -5,15 +5,10 @@
 
 #![allow(clippy::print_stdout)]
 
-// The benchmark uses only part of the tests' harness.
-#[allow(dead_code)]
-#[path = "../tests/all/kit/mod.rs"]
-mod kit;
-
 use std::time::{Duration, Instant};
 
+use dnc_consensus::testing::{Cluster, TIMEOUT};
 use futures::StreamExt;
-use kit::{Cluster, TIMEOUT};
 use nix::time::{ClockId, clock_gettime};
 
 /// For each round: the command size in bytes, the number of writes, and the number of concurrent writes.

@@ -60,7 +60,7 @@ mod tests {
     use crate::error::HostError;
     use crate::raft::raft_types::{Command, Entry, Vote, log_id};
     use crate::raft::replica::Replica;
-    use crate::testing::{RecordingMachine, contents, replica, store};
+    use crate::testing::{KvMachine, contents, replica, store};
 
     fn command(index: u64) -> Entry {
         let at = LogPosition { term: 3, index };
@@ -73,14 +73,14 @@ mod tests {
         let store = store(&dir);
         let vote = Vote::new(3, 1);
         {
-            let (replica, mut log, _) = replica(&store, 7, Arc::new(RecordingMachine::default()));
+            let (replica, mut log, _) = replica(&store, 7, Arc::new(KvMachine::default()));
             assert!(replica.has_reached_floor());
             log.save_vote(&vote).await.expect("vote");
             log.blocking_append((0..5).map(command).collect::<Vec<_>>()).await.expect("append");
         }
         store.discard(GroupId(7)).expect("discarded");
         store.discard(GroupId(7)).expect("discarded again");
-        let (replica, mut log, _) = replica(&store, 7, Arc::new(RecordingMachine::default()));
+        let (replica, mut log, _) = replica(&store, 7, Arc::new(KvMachine::default()));
         assert_eq!(log.get_log_state().await.expect("state").last_log_id, None);
         assert_eq!(log.read_vote().await.expect("vote"), Some(vote));
         assert!(contents(&replica.state()).is_empty());
@@ -97,14 +97,14 @@ mod tests {
         {
             let store = store(&dir);
             for group in [6, 7, 8] {
-                let (_, mut log, _) = replica(&store, group, Arc::new(RecordingMachine::default()));
+                let (_, mut log, _) = replica(&store, group, Arc::new(KvMachine::default()));
                 log.blocking_append([command(0)]).await.expect("append");
             }
             store.discard(GroupId(7)).expect("discarded");
         }
         let store = store(&dir);
         for (group, entries) in [(6, 1), (7, 0), (8, 1)] {
-            let (replica, mut log, _) = replica(&store, group, Arc::new(RecordingMachine::default()));
+            let (replica, mut log, _) = replica(&store, group, Arc::new(KvMachine::default()));
             assert_eq!(log.try_get_log_entries(0..9).await.expect("read").len(), entries);
             assert_eq!(replica.has_reached_floor(), group != 7);
         }
@@ -115,11 +115,11 @@ mod tests {
         let dir = tempfile::tempdir().expect("temp dir");
         let store = store(&dir);
         {
-            let (_, mut log, _) = replica(&store, 7, Arc::new(RecordingMachine::default()));
+            let (_, mut log, _) = replica(&store, 7, Arc::new(KvMachine::default()));
             log.blocking_append((0..5).map(command).collect::<Vec<_>>()).await.expect("append");
             log.purge(log_id(LogPosition { term: 3, index: 2 })).await.expect("purge");
         }
-        let opened = Replica::open(store.clone(), GroupId(7), Arc::new(RecordingMachine::default())).err();
+        let opened = Replica::open(store.clone(), GroupId(7), Arc::new(KvMachine::default())).err();
         assert!(matches!(&opened, Some(HostError::Store { source, .. }) if source.is_corruption()), "{opened:?}");
         assert!(store.corruption().borrow().is_some());
     }

@@ -126,7 +126,7 @@ mod tests {
 
     use super::*;
     use crate::raft::raft_types::Command;
-    use crate::testing::{RecordingMachine, replica, store};
+    use crate::testing::{KvMachine, replica, store};
 
     const GROUP: GroupId = GroupId(7);
 
@@ -140,7 +140,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("temp dir");
         let store = store(&dir);
         {
-            let (_, mut log, _) = replica(&store, 7, Arc::new(RecordingMachine::default()));
+            let (_, mut log, _) = replica(&store, 7, Arc::new(KvMachine::default()));
             log.blocking_append((0..5).map(|index| command(3, index))).await.expect("append");
             // The replica has since voted in a higher term.
             log.save_vote(&Vote::new(9, 2)).await.expect("vote");
@@ -148,7 +148,7 @@ mod tests {
         let at = store.recover(GROUP, 1, 1).expect("recovered");
         assert_eq!(at, LogPosition { term: 10, index: 5 });
         assert_eq!(store.recover(GROUP, 1, 1).expect("again"), at, "recovery is idempotent");
-        let (replica, mut log, _) = replica(&store, 7, Arc::new(RecordingMachine::default()));
+        let (replica, mut log, _) = replica(&store, 7, Arc::new(KvMachine::default()));
         let entries = log.try_get_log_entries(0..9).await.expect("read");
         assert_eq!(entries.len(), 6);
         assert!(entries[..5].iter().all(|entry| matches!(entry.payload, EntryPayload::Normal(_))));
@@ -164,7 +164,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("temp dir");
         let store = store(&dir);
         {
-            let (_, mut log, _) = replica(&store, 7, Arc::new(RecordingMachine::default()));
+            let (_, mut log, _) = replica(&store, 7, Arc::new(KvMachine::default()));
             log.blocking_append((0..3).map(|index| command(3, index))).await.expect("append");
         }
         // Simulate a crash after a snapshot was installed but before the log was purged.
@@ -175,7 +175,7 @@ mod tests {
         store.db().write(batch).expect("write");
         let at = store.recover(GROUP, 1, 1).expect("recovered");
         assert_eq!(at, LogPosition { term: 5, index: 10 });
-        let (replica, mut log, _) = replica(&store, 7, Arc::new(RecordingMachine::default()));
+        let (replica, mut log, _) = replica(&store, 7, Arc::new(KvMachine::default()));
         assert_eq!(log.try_get_log_entries(0..99).await.expect("no gap").len(), 1);
         let state = log.get_log_state().await.expect("state");
         assert_eq!((state.last_purged_log_id, state.last_log_id), (applied.at.map(log_id), Some(log_id(at))));
@@ -187,7 +187,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("temp dir");
         let store = store(&dir);
         assert!(matches!(store.recover(GROUP, 1, 1), Err(RecoverError::Empty(GROUP))));
-        let (_, mut log, _) = replica(&store, 7, Arc::new(RecordingMachine::default()));
+        let (_, mut log, _) = replica(&store, 7, Arc::new(KvMachine::default()));
         log.blocking_append([command(3, 0)]).await.expect("append");
         let skipped = store.recover(GROUP, 1, 2);
         assert!(matches!(skipped, Err(RecoverError::WrongGeneration { found: 0, generation: 2, .. })));
@@ -202,13 +202,13 @@ mod tests {
         let dir = tempfile::tempdir().expect("temp dir");
         let store = store(&dir);
         {
-            let (_, mut log, _) = replica(&store, 7, Arc::new(RecordingMachine::default()));
+            let (_, mut log, _) = replica(&store, 7, Arc::new(KvMachine::default()));
             log.blocking_append([command(3, 0), command(3, 1)]).await.expect("append");
             log.save_vote(&Vote::new(900, 2)).await.expect("vote");
         }
         store.reset_to_generation(GROUP, 2).expect("reset");
         {
-            let (replica, mut log, _) = replica(&store, 7, Arc::new(RecordingMachine::default()));
+            let (replica, mut log, _) = replica(&store, 7, Arc::new(KvMachine::default()));
             assert_eq!(log.get_log_state().await.expect("state").last_log_id, None);
             assert_eq!(log.read_vote().await.expect("vote"), None, "the vote belonged to the old generation");
             assert!(replica.has_reached_floor());
@@ -216,7 +216,7 @@ mod tests {
         }
         store.reset_to_generation(GROUP, 2).expect("repeated reset");
         store.reset_to_generation(GROUP, 1).expect("older");
-        let (_, mut log, _) = replica(&store, 7, Arc::new(RecordingMachine::default()));
+        let (_, mut log, _) = replica(&store, 7, Arc::new(KvMachine::default()));
         assert_eq!(log.try_get_log_entries(0..9).await.expect("read").len(), 1, "nothing more was deleted");
         store.discard(GROUP).expect("discarded");
         assert_eq!(store.generation(GROUP).expect("read"), 2);

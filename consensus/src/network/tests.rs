@@ -28,7 +28,7 @@ use crate::network::identity::Envelope;
 use crate::network::pool::{Peers, Pool};
 use crate::raft::raft_types::{SnapshotMeta, StoredMembership, Vote, log_id};
 use crate::storage::keyspace::delete_other_epochs;
-use crate::testing::{RecordingMachine, contents, store};
+use crate::testing::{Addresses, KvMachine, contents, store};
 use crate::types::{GroupId, LogPosition, NodeId};
 use dnc_proto::ClusterId;
 
@@ -36,19 +36,11 @@ const CLUSTER: ClusterId = ClusterId(0xd0c);
 const LOCAL_ID: NodeId = 2;
 const GROUP: GroupId = GroupId(5);
 
-struct NoPeers;
-
-impl Peers for NoPeers {
-    fn address(&self, _: NodeId) -> Option<String> {
-        None
-    }
-}
-
 /// One replica behind a real listener, with a raw client for sending it arbitrary requests.
 struct TestReplica {
     host: Host,
     group: Group,
-    machine: Arc<RecordingMachine>,
+    machine: Arc<KvMachine>,
     client: RaftClient<Channel>,
     address: std::net::SocketAddr,
     started: Instant,
@@ -64,8 +56,8 @@ async fn start_replica(dir: &TempDir) -> TestReplica {
         lease_ms: 500,
         ..HostOptions::default()
     };
-    let host = Host::new(store(dir), CLUSTER, LOCAL_ID, Arc::new(NoPeers), options.clone()).expect("host");
-    let machine = Arc::new(RecordingMachine::default());
+    let host = Host::new(store(dir), CLUSTER, LOCAL_ID, Arc::new(Addresses::default()), options.clone()).expect("host");
+    let machine = Arc::new(KvMachine::default());
     let started = Instant::now();
     let group = host.start_group(GROUP, machine.clone()).await.expect("start");
     let listener = TcpListener::bind("127.0.0.1:0").expect("listen");
@@ -222,7 +214,7 @@ async fn invalid_snapshot_transfer_changes_nothing() {
         let error = replica.install(transfer.clone()).await.expect_err("should be rejected");
         assert_eq!(error.code(), Code::InvalidArgument, "{transfer:?}: {error}");
         assert_eq!(replica.delete_leftover_epochs(), 0);
-        assert_eq!(replica.machine.recorded.lock().load_count, 1);
+        assert_eq!(replica.machine.load_count(), 1);
         assert_eq!(replica.group.status().failure, None);
     }
     assert!(contents(&replica.group.keyspace()).is_empty());
@@ -235,7 +227,7 @@ async fn invalid_snapshot_transfer_changes_nothing() {
     ];
     replica.install(complete.clone()).await.expect("installed");
     replica.install(complete).await.expect("a retry should succeed without effect");
-    assert_eq!(replica.machine.recorded.lock().load_count, 2);
+    assert_eq!(replica.machine.load_count(), 2);
     assert_eq!(contents(&replica.group.keyspace()).len(), 2);
     assert_eq!(replica.group.tail().last, Some(LogPosition { term: 1, index: 9 }));
     assert_eq!(replica.group.tail().membership_at, Some(LogPosition { term: 1, index: 3 }));
@@ -285,7 +277,7 @@ async fn each_heartbeat_of_a_batch_gets_the_response_of_its_own_group() {
     }
     let dir = tempfile::tempdir().expect("temp dir");
     let replica = start_replica(&dir).await;
-    let other = replica.host.start_group(GroupId(6), Arc::new(RecordingMachine::default())).await.expect("start").id();
+    let other = replica.host.start_group(GroupId(6), Arc::new(KvMachine::default())).await.expect("start").id();
     let options = HostOptions { heartbeat_ms: 20_000, ..HostOptions::default() };
     let pool = Arc::new(Pool::new(CLUSTER, 1, options, Arc::new(OnePeer(replica.address.to_string()))));
     let send = async |&(group, generation, term): &(GroupId, u64, u64)| {

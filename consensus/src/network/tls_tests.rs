@@ -18,7 +18,7 @@ use crate::host::Host;
 use crate::network::identity::Envelope;
 use crate::network::pool::Peers;
 use crate::raft::raft_types::Vote;
-use crate::testing::{RecordingMachine, store};
+use crate::testing::{KvMachine, store};
 use crate::types::{GroupId, NodeId};
 
 const CLUSTER: ClusterId = ClusterId(0xd0c);
@@ -54,7 +54,7 @@ async fn node_can_only_act_as_the_host_in_its_certificate() {
     let (ca, _) = Authority::new("test", Duration::from_secs(3_600)).expect("a CA");
     let peers = Arc::new(LoopbackPeers(node_tls(&dir, &ca, "127.0.0.1")));
     let host = Host::new(store(&data_dir), CLUSTER, LOCAL_ID, peers, HostOptions::default()).expect("host");
-    host.start_group(GROUP, Arc::new(RecordingMachine::default())).await.expect("start");
+    host.start_group(GROUP, Arc::new(KvMachine::default())).await.expect("start");
     let listener = TcpListener::bind("127.0.0.1:0").expect("listen");
     let address = listener.local_addr().expect("address");
     let serving = host.clone();

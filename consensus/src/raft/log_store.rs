@@ -220,7 +220,7 @@ mod tests {
 
     use super::*;
     use crate::raft::raft_types::{Command, log_id};
-    use crate::testing::{RecordingMachine, replica, store};
+    use crate::testing::{KvMachine, replica, store};
     use crate::types::LogPosition;
 
     fn at(term: u64, index: u64) -> LogPosition {
@@ -238,8 +238,8 @@ mod tests {
         Entry { log_id: log_id(at(term, index)), payload: EntryPayload::Membership(membership) }
     }
 
-    fn unapplied_indexes(machine: &RecordingMachine) -> Vec<u64> {
-        machine.recorded.lock().overlay.keys().copied().collect()
+    fn unapplied_indexes(machine: &KvMachine) -> Vec<u64> {
+        machine.overlay().into_keys().collect()
     }
 
     async fn apply(state_machine: &mut crate::raft::machine_adapter::StateMachineAdapter, entries: Vec<Entry>) {
@@ -260,7 +260,7 @@ mod tests {
         ];
         {
             let store = store(&dir);
-            let machine = Arc::new(RecordingMachine::default());
+            let machine = Arc::new(KvMachine::default());
             let (replica, mut log, mut state_machine) = replica(&store, 1, machine.clone());
             log.blocking_append(entries.clone()).await.expect("append");
             assert_eq!(unapplied_indexes(&machine), [1, 2, 4, 5]);
@@ -273,10 +273,10 @@ mod tests {
             assert_eq!(replica.tail.read().last, Some(at(1, 4)));
         }
         let store = store(&dir);
-        let machine = Arc::new(RecordingMachine::default());
+        let machine = Arc::new(KvMachine::default());
         let (replica, mut log, _) = replica(&store, 1, machine.clone());
         assert_eq!(unapplied_indexes(&machine), [2, 4], "replayed before the group starts");
-        assert_eq!(machine.recorded.lock().applied, Some(at(1, 1)));
+        assert_eq!(machine.applied(), Some(at(1, 1)));
         assert_eq!(replica.tail.read().last, Some(at(1, 4)));
         assert_eq!(replica.tail.read().membership_at, Some(at(1, 3)));
         log.truncate_after(Some(log_id(at(1, 2)))).await.expect("truncate");
@@ -288,7 +288,7 @@ mod tests {
     async fn long_reads_are_batched_and_a_gap_is_an_error() {
         let dir = tempfile::tempdir().expect("temp dir");
         let store = store(&dir);
-        let (_, mut log, _) = replica(&store, 1, Arc::new(RecordingMachine::default()));
+        let (_, mut log, _) = replica(&store, 1, Arc::new(KvMachine::default()));
         let large = "x".repeat(READ_BYTES_SOFT_LIMIT / 2);
         let entries: Vec<_> = (0..9).map(|index| command_entry(1, index, &large)).collect();
         log.blocking_append(entries).await.expect("append");
@@ -309,8 +309,8 @@ mod tests {
     async fn groups_are_isolated() {
         let dir = tempfile::tempdir().expect("temp dir");
         let store = store(&dir);
-        let (_, mut one, _) = replica(&store, 1, Arc::new(RecordingMachine::default()));
-        let (_, mut two, _) = replica(&store, 2, Arc::new(RecordingMachine::default()));
+        let (_, mut one, _) = replica(&store, 1, Arc::new(KvMachine::default()));
+        let (_, mut two, _) = replica(&store, 2, Arc::new(KvMachine::default()));
         one.blocking_append([command_entry(1, 0, "a=1")]).await.expect("append");
         two.blocking_append([command_entry(1, 0, "b=1"), command_entry(1, 1, "b=2")]).await.expect("append");
         one.save_vote(&Vote::new(3, 1)).await.expect("vote");

@@ -267,7 +267,7 @@ mod tests {
     use crate::raft::machine_adapter::StateMachineAdapter;
     use crate::raft::raft_types::{Command, Entry, Snapshot};
     use crate::storage::keyspace::delete_other_epochs;
-    use crate::testing::{RecordingMachine, contents, replica, store};
+    use crate::testing::{KvMachine, contents, replica, store};
     use crate::types::{GroupId, LogPosition};
 
     const GROUP: GroupId = GroupId(1);
@@ -298,8 +298,8 @@ mod tests {
         let dir = tempfile::tempdir().expect("temp dir");
         let other_dir = tempfile::tempdir().expect("temp dir");
         let (store, other_store) = (store(&dir), store(&other_dir));
-        let machine = Arc::new(RecordingMachine::default());
-        let other_machine = Arc::new(RecordingMachine::default());
+        let machine = Arc::new(KvMachine::default());
+        let other_machine = Arc::new(KvMachine::default());
         let (_, _, mut sender) = replica(&store, 1, machine.clone());
         let (other, _, mut receiver) = replica(&other_store, 1, other_machine.clone());
         for index in 0..40 {
@@ -307,16 +307,15 @@ mod tests {
         }
         write(&mut receiver, 0, "gone=1".to_owned()).await;
         let reader = other.state();
-        let before = contents(&machine.recorded.lock().state.clone().expect("loaded"));
+        let before = machine.contents();
         let snapshot = take_snapshot(&mut sender).await;
         write(&mut sender, 40, "late=1".to_owned()).await;
         assert_eq!(snapshot.meta.last_log_id.map(|at| at.index), Some(39));
 
         receiver.install_snapshot(&snapshot.meta.clone(), snapshot.snapshot).await.expect("install");
-        let recorded = other_machine.recorded.lock();
-        assert_eq!(recorded.load_count, 2);
-        assert_eq!(recorded.applied.map(|at| at.index), Some(39));
-        assert_eq!(contents(recorded.state.as_ref().expect("loaded")), before);
+        assert_eq!(other_machine.load_count(), 2);
+        assert_eq!(other_machine.applied().map(|at| at.index), Some(39));
+        assert_eq!(other_machine.contents(), before);
         assert_eq!(contents(&reader).len(), 1, "an existing reader still sees the old state");
         drop(reader);
         assert_eq!(delete_other_epochs(other_store.db(), GROUP, other.state().epoch()).expect("scan"), 0);
@@ -327,13 +326,13 @@ mod tests {
         let dir = tempfile::tempdir().expect("temp dir");
         {
             let store = store(&dir);
-            let (_, _, mut sender) = replica(&store, 1, Arc::new(RecordingMachine::default()));
+            let (_, _, mut sender) = replica(&store, 1, Arc::new(KvMachine::default()));
             write(&mut sender, 5, "a=1".to_owned()).await;
             let snapshot = take_snapshot(&mut sender).await;
-            let (_, _, mut receiver) = replica(&store, 2, Arc::new(RecordingMachine::default()));
+            let (_, _, mut receiver) = replica(&store, 2, Arc::new(KvMachine::default()));
             receiver.install_snapshot(&snapshot.meta.clone(), snapshot.snapshot).await.expect("install");
         }
-        let machine = Arc::new(RecordingMachine::default());
+        let machine = Arc::new(KvMachine::default());
         let (replica, _, mut state_machine) = replica(&store(&dir), 2, machine.clone());
         assert_eq!(contents(&replica.state()).len(), 1);
         assert_eq!(replica.tail.read().last, Some(LogPosition { term: 1, index: 5 }));
@@ -345,7 +344,7 @@ mod tests {
     async fn invalid_transfer_is_rejected_and_leaves_no_data() {
         let dir = tempfile::tempdir().expect("temp dir");
         let store = store(&dir);
-        let (replica, _, mut state_machine) = replica(&store, 1, Arc::new(RecordingMachine::default()));
+        let (replica, _, mut state_machine) = replica(&store, 1, Arc::new(KvMachine::default()));
         for index in 0..3 {
             write(&mut state_machine, index, format!("{index}={}", "v".repeat(CHUNK_BYTES_SOFT_LIMIT))).await;
         }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::kit::{Cluster, GROUP, KvMachine, TIMEOUT, wait_until};
+use dnc_consensus::testing::{Cluster, GROUP, KvMachine, TIMEOUT, wait_until};
 use dnc_consensus::{
     ClockReading, GroupError, GroupId, HostError, HostOptions, MembershipChange, ReadError, ReadOnlyMode, Role, Store,
     StoreOptions, WriteError,
@@ -72,7 +72,7 @@ async fn groups_share_connections_and_fsyncs_but_not_state() {
     for id in ids {
         let mut replicas = Vec::new();
         for node in cluster.nodes.values() {
-            let machine = Arc::new(KvMachine::default());
+            let machine = Arc::new(KvMachine::counting());
             replicas.push((node.host.start_group(id, machine.clone()).await.expect("start"), machine));
         }
         groups.push(replicas);
@@ -176,10 +176,10 @@ async fn group_can_restart_within_a_process() {
         let (at, _) = cluster.write("a=2").await;
         node.host.stop_group(GROUP).await.expect("stop");
         assert!(matches!(node.host.stop_group(GROUP).await, Err(HostError::NotRunning(GROUP))));
-        let machine = Arc::new(KvMachine::default());
+        let machine = Arc::new(KvMachine::counting());
         let group = node.host.start_group(GROUP, machine.clone()).await.expect("start again");
         assert!(!group.status().can_vote, "a restarted replica must wait out the lease");
-        let second_start = node.host.start_group(GROUP, Arc::new(KvMachine::default())).await.err();
+        let second_start = node.host.start_group(GROUP, Arc::new(KvMachine::counting())).await.err();
         assert!(matches!(second_start, Some(HostError::AlreadyRunning(GROUP))));
         wait_until("the replica has caught up", || machine.applied() >= Some(at)).await;
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
-use crate::kit::{Cluster, GROUP, KvMachine, Node, TIMEOUT, wait_until};
+use dnc_consensus::testing::{Cluster, GROUP, KvMachine, Node, TIMEOUT, wait_until};
 use dnc_consensus::{ApplyTransaction, HostError, Keyspace, LogPosition, MachineError, StateMachine};
 use tokio::sync::Semaphore;
 
@@ -18,7 +18,7 @@ struct GatedMachine {
 
 impl GatedMachine {
     fn closed() -> Arc<Self> {
-        Arc::new(Self { inner: KvMachine::default(), gate: Semaphore::new(0), reached_gate: AtomicBool::new(false) })
+        Arc::new(Self { inner: KvMachine::counting(), gate: Semaphore::new(0), reached_gate: AtomicBool::new(false) })
     }
 
     /// Blocks the calling thread until the gate opens, like a slow disk.
@@ -66,7 +66,7 @@ impl StateMachine for GatedMachine {
 /// Restarts the replica and asserts that it is empty. It receives no entries, because the leader still considers it up
 /// to date.
 async fn assert_empty(node: &Node) {
-    let machine = Arc::new(KvMachine::default());
+    let machine = Arc::new(KvMachine::counting());
     let group = node.host.start_group(GROUP, machine.clone()).await.expect("start");
     assert_eq!(group.tail().last, None);
     assert!(machine.contents().is_empty());

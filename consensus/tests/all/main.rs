@@ -2,5 +2,4 @@
 
 mod cluster;
 mod discard;
-mod kit;
 mod recover;

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::kit::{Cluster, GROUP, TIMEOUT, wait_until};
+use dnc_consensus::testing::{Cluster, GROUP, TIMEOUT, wait_until};
 use dnc_consensus::{GroupError, HostError, MembershipChange, NodeId, WriteError};
 use tokio::time::Instant;
 

@@ -1,120 +1,31 @@
-//! A test cluster of 3 hosts in one process, connected over loopback, with a small key-value state machine.
+//! A test cluster of 3 hosts in one process, connected over loopback.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::TcpListener;
-use std::ops::ControlFlow;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use dnc_consensus::{
-    ApplyTransaction, CloseWatcher, ClusterId, Group, GroupId, Host, HostOptions, Keyspace, LogPosition, MachineError,
-    NodeId, Peers, StateMachine, Store, StoreOptions, WriteError,
-};
+use parking_lot::Mutex;
 use tempfile::TempDir;
+
+use super::KvMachine;
+use crate::{
+    CloseWatcher, ClusterId, Group, GroupId, Host, HostOptions, LogPosition, NodeId, Peers, Store, StoreOptions,
+    WriteError,
+};
 
 pub const CLUSTER: ClusterId = ClusterId(0xc1);
 pub const GROUP: GroupId = GroupId(1);
 /// Long enough for a shared 2-core machine that is also running a build.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A state machine in which the command `key=value` sets a key and returns the total number of applied commands. Its
-/// *overlay* holds the commands that are in the log but not yet applied.
-#[derive(Default)]
-pub struct KvMachine {
-    inner: Mutex<Inner>,
-}
-
-#[derive(Default)]
-struct Inner {
-    state: Option<Keyspace>,
-    count: u64,
-    overlay: BTreeMap<u64, Vec<u8>>,
-    applied: Option<LogPosition>,
-    load_count: usize,
-    truncation_count: usize,
-}
-
-const COUNT_KEY: &[u8] = b"\0count";
-
-impl KvMachine {
-    pub fn get(&self, key: &str) -> Option<String> {
-        let state = self.inner.lock().expect("lock").state.clone().expect("loaded");
-        state.get(key.as_bytes()).expect("get").map(|value| String::from_utf8(value).expect("text"))
-    }
-
-    pub fn contents(&self) -> BTreeMap<Vec<u8>, Vec<u8>> {
-        let state = self.inner.lock().expect("lock").state.clone().expect("loaded");
-        let mut all = BTreeMap::new();
-        let collect = |key: &[u8], value: &[u8]| {
-            all.insert(key.to_vec(), value.to_vec());
-            ControlFlow::Continue(())
-        };
-        state.scan(b"", collect).expect("scan");
-        all
-    }
-
-    pub fn overlay(&self) -> Vec<Vec<u8>> {
-        self.inner.lock().expect("lock").overlay.values().cloned().collect()
-    }
-
-    pub fn applied(&self) -> Option<LogPosition> {
-        self.inner.lock().expect("lock").applied
-    }
-
-    pub fn load_count(&self) -> usize {
-        self.inner.lock().expect("lock").load_count
-    }
-
-    pub fn truncation_count(&self) -> usize {
-        self.inner.lock().expect("lock").truncation_count
-    }
-}
-
-impl StateMachine for KvMachine {
-    fn load(&self, state: &Keyspace) -> Result<(), MachineError> {
-        let count = state.get(COUNT_KEY)?.map_or(0, |bytes| u64::from_be_bytes(bytes.try_into().expect("eight bytes")));
-        let mut inner = self.inner.lock().expect("lock");
-        inner.state = Some(state.clone());
-        inner.count = count;
-        inner.load_count += 1;
-        Ok(())
-    }
-
-    fn apply(&self, command: &[u8], tx: &mut ApplyTransaction<'_>) -> Result<Vec<u8>, MachineError> {
-        let separator = command.iter().position(|byte| *byte == b'=').ok_or_else(|| MachineError::new("no command"))?;
-        let count = self.inner.lock().expect("lock").count + 1;
-        tx.put(&command[..separator], &command[separator + 1..]);
-        tx.put(COUNT_KEY, &count.to_be_bytes());
-        tx.commit()?;
-        self.inner.lock().expect("lock").count = count;
-        Ok(count.to_be_bytes().to_vec())
-    }
-
-    fn appended(&self, at: LogPosition, command: &[u8]) {
-        let previous = self.inner.lock().expect("lock").overlay.insert(at.index, command.to_vec());
-        assert_eq!(previous, None, "{at} was appended twice");
-    }
-
-    fn truncated(&self, after_index: u64) {
-        let mut inner = self.inner.lock().expect("lock");
-        inner.overlay.split_off(&(after_index + 1));
-        inner.truncation_count += 1;
-    }
-
-    fn applied(&self, at: LogPosition) {
-        let mut inner = self.inner.lock().expect("lock");
-        inner.overlay = inner.overlay.split_off(&(at.index + 1));
-        inner.applied = Some(at);
-    }
-}
-
-/// The listener addresses of the running nodes.
+/// The listener addresses of the running nodes. The default knows no peer.
 #[derive(Default)]
 pub struct Addresses(Mutex<HashMap<NodeId, String>>);
 
 impl Peers for Addresses {
     fn address(&self, node: NodeId) -> Option<String> {
-        self.0.lock().expect("lock").get(&node).cloned()
+        self.0.lock().get(&node).cloned()
     }
 }
 
@@ -179,7 +90,7 @@ impl Cluster {
         let peers = self.addresses.clone();
         self.stores.insert(id, store.close_watcher());
         let host = Host::new(store, CLUSTER, id, peers, self.options.clone()).expect("host");
-        let machine = Arc::new(KvMachine::default());
+        let machine = Arc::new(KvMachine::counting());
         let group = host.start_group(GROUP, machine.clone()).await.expect("start the group");
         let tail = group.tail().last;
         let next_index = |at: Option<LogPosition>| at.map_or(0, |at| at.index + 1);
@@ -190,7 +101,7 @@ impl Cluster {
         let address = listener.local_addr().expect("address").to_string();
         let serving = host.clone();
         tokio::spawn(async move { serving.serve(listener).await.expect("serve") });
-        self.addresses.0.lock().expect("lock").insert(id, address);
+        self.addresses.0.lock().insert(id, address);
         self.nodes.insert(id, Node { id, host, group, machine });
         &self.nodes[&id]
     }
@@ -204,7 +115,7 @@ impl Cluster {
         for _ in 0..2 {
             node.host.enter_generation(GROUP, generation, is_survivor).await.expect("enter the generation");
         }
-        node.machine = Arc::new(KvMachine::default());
+        node.machine = Arc::new(KvMachine::counting());
         node.group = node.host.start_group(GROUP, node.machine.clone()).await.expect("start the group again");
         node
     }
@@ -215,7 +126,7 @@ impl Cluster {
         let started = Instant::now();
         node.host.shutdown(Duration::from_secs(5)).await;
         assert!(started.elapsed() < Duration::from_secs(6), "the shutdown exceeded its timeout");
-        self.addresses.0.lock().expect("lock").remove(&id);
+        self.addresses.0.lock().remove(&id);
     }
 
     pub async fn stop(mut self) {
