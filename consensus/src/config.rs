@@ -188,24 +188,23 @@ impl HostOptions {
     pub(crate) fn raft_config(&self, name: String) -> Result<openraft::Config, HostError> {
         openraft::Config {
             cluster_name: name,
+            // `host::ticker` triggers the heartbeats of all groups together.
+            enable_tick: false,
             heartbeat_interval: self.heartbeat_ms,
             election_timeout_min: self.election_ms_min,
             election_timeout_max: self.election_ms_max,
             install_snapshot_timeout: self.snapshot_progress_ms,
             max_payload_entries: self.append_entries_max,
             max_append_entries: Some(1_024),
-            // A follower catches up from the log if the log still has the entries that it needs. Otherwise it gets a
-            // snapshot anyway.
-            replication_lag_threshold: self.snapshot_entries + self.log_keep_entries,
             snapshot_policy: openraft::SnapshotPolicy::LogsSinceLast(self.snapshot_entries),
             max_in_snapshot_log_to_keep: self.log_keep_entries,
             purge_batch_size: (self.snapshot_entries / 4).max(1),
             api_channel_size: Some(4_096),
-            backoff: "50ms 100ms 200ms ..500ms".to_owned(),
+            backoff: Some("50ms 100ms 200ms ..500ms".to_owned()),
             // Enabled once any lease granted before the restart has expired.
             enable_elect: false,
             enable_pre_vote: Some(true),
-            // Resuming leadership without an election would skip that wait.
+            // A former leader that campaigned at startup would skip that wait.
             enable_leader_restore: Some(false),
             removed_leader_step_down: openraft::StepDownPolicy::Never,
             ..openraft::Config::default()

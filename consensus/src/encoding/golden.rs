@@ -10,13 +10,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, StreamAppendResult,
-    TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
+    TransferLeaderResponse, VoteResponse,
 };
 use prost::Message;
 
 use crate::encoding::codec::{self, StoredValue};
 use crate::encoding::messages::MissingField;
+use crate::encoding::messages::{Candidacy, HeartbeatOutcome};
 use crate::encoding::wire;
 use crate::raft::raft_types::{
     Command, Entry, LogId, Payload, RaftMembership, SnapshotMeta, StoredMembership, TypeConfig, Vote, log_id,
@@ -158,11 +159,11 @@ fn wire_messages_match_golden_bytes() {
     let first =
         AppendEntriesRequest::<TypeConfig> { vote: leader, prev_log_id: None, entries: vec![], leader_commit: None };
     check::<wire::AppendRequest, _>(g, "append_first", first);
-    let responses: [(_, StreamAppendResult<TypeConfig>); 4] = [
+    let responses: [(_, AppendResult<TypeConfig>); 4] = [
         ("append_accepted", Ok(Some(id(3, 44)))),
         ("append_accepted_nothing", Ok(None)),
-        ("append_conflict", Err(StreamAppendError::Conflict(id(2, 41)))),
-        ("append_higher_vote", Err(StreamAppendError::HigherVote(higher_vote))),
+        ("append_conflict", Err(AppendError::Conflict { log_id: id(2, 41), hint: None })),
+        ("append_higher_vote", Err(AppendError::HigherVote(higher_vote))),
     ];
     for (name, response) in responses {
         check::<wire::AppendResponse, _>(g, name, response);
@@ -171,18 +172,17 @@ fn wire_messages_match_golden_bytes() {
     let heartbeat = AppendEntriesRequest::<TypeConfig> { vote: leader, prev_log_id, entries: vec![], leader_commit };
     check::<wire::HeartbeatRequest, _>(g, "heartbeat", heartbeat);
     let responses = [
-        ("heartbeat_agreed", AppendEntriesResponse::<TypeConfig>::Success),
-        ("heartbeat_conflict", AppendEntriesResponse::Conflict),
-        ("heartbeat_higher_vote", AppendEntriesResponse::HigherVote(higher_vote)),
+        ("heartbeat_agreed", HeartbeatOutcome::Agreed),
+        ("heartbeat_conflict", HeartbeatOutcome::Conflict),
+        ("heartbeat_higher_vote", HeartbeatOutcome::HigherVote(higher_vote)),
     ];
     for (name, response) in responses {
         check::<wire::HeartbeatResponse, _>(g, name, response);
     }
 
-    let mut vote = VoteRequest::<TypeConfig>::new(higher_vote, Some(id(3, 44)));
-    check::<wire::VoteRequest, _>(g, "vote", vote.clone());
-    vote.leadership_transfer = true;
-    check::<wire::VoteRequest, _>(g, "vote_after_transfer", vote);
+    let vote = Candidacy { vote: higher_vote, last: Some(id(3, 44)), is_transfer: false };
+    check::<wire::VoteRequest, _>(g, "vote", vote);
+    check::<wire::VoteRequest, _>(g, "vote_after_transfer", Candidacy { is_transfer: true, ..vote });
     check::<wire::VoteResponse, _>(
         g,
         "vote_granted",

@@ -7,8 +7,8 @@
 //! position, and `PlacedMembership` is a membership with its log position.
 
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, StreamAppendResult,
-    TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
 use crate::encoding::wire;
@@ -84,7 +84,7 @@ impl From<&RaftMembership> for wire::Membership {
         let voters = |config: &std::collections::BTreeSet<_>| wire::Voters { nodes: config.iter().copied().collect() };
         Self {
             configs: membership.get_joint_config().iter().map(voters).collect(),
-            learners: membership.learner_ids().collect(),
+            learners: membership.non_write_voter_ids().collect(),
         }
     }
 }
@@ -160,27 +160,28 @@ impl TryFrom<wire::AppendRequest> for AppendEntriesRequest<TypeConfig> {
     }
 }
 
-impl From<StreamAppendResult<TypeConfig>> for wire::AppendResponse {
-    fn from(result: StreamAppendResult<TypeConfig>) -> Self {
+impl From<AppendResult<TypeConfig>> for wire::AppendResponse {
+    fn from(result: AppendResult<TypeConfig>) -> Self {
         use wire::append_response::Answer;
         let outcome = match result {
             Ok(upto) => Answer::Accepted(wire::Accepted { upto: optional(upto) }),
-            Err(StreamAppendError::Conflict(at)) => Answer::Conflict(at.into()),
-            Err(StreamAppendError::HigherVote(vote)) => Answer::HigherVote(vote.into()),
+            // The hint is not sent, so the leader finds the last common entry by binary search.
+            Err(AppendError::Conflict { log_id, hint: _ }) => Answer::Conflict(log_id.into()),
+            Err(AppendError::HigherVote(vote)) => Answer::HigherVote(vote.into()),
         };
         Self { answer: Some(outcome) }
     }
 }
 
-impl TryFrom<wire::AppendResponse> for StreamAppendResult<TypeConfig> {
+impl TryFrom<wire::AppendResponse> for AppendResult<TypeConfig> {
     type Error = MissingField;
 
     fn try_from(response: wire::AppendResponse) -> Result<Self, MissingField> {
         use wire::append_response::Answer;
         match response.answer {
             Some(Answer::Accepted(accepted)) => Ok(Ok(optional(accepted.upto))),
-            Some(Answer::Conflict(at)) => Ok(Err(StreamAppendError::Conflict(at.into()))),
-            Some(Answer::HigherVote(vote)) => Ok(Err(StreamAppendError::HigherVote(vote.into()))),
+            Some(Answer::Conflict(at)) => Ok(Err(AppendError::Conflict { log_id: at.into(), hint: None })),
+            Some(Answer::HigherVote(vote)) => Ok(Err(AppendError::HigherVote(vote.into()))),
             None => Err(MissingField { message: "an append response", field_name: "its result" }),
         }
     }
@@ -210,28 +211,58 @@ impl TryFrom<wire::HeartbeatRequest> for AppendEntriesRequest<TypeConfig> {
     }
 }
 
-impl From<AppendEntriesResponse<TypeConfig>> for wire::HeartbeatResponse {
-    fn from(response: AppendEntriesResponse<TypeConfig>) -> Self {
-        use wire::heartbeat_response::Answer;
-        let outcome = match response {
-            // A heartbeat has no entries, so partial success is the same as success.
-            AppendEntriesResponse::Success | AppendEntriesResponse::PartialSuccess(_) => {
-                Answer::Agreed(wire::Agreed {})
+/// A follower's response to a heartbeat. Unlike openraft's result, it does not repeat the request's log position.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum HeartbeatOutcome {
+    Agreed,
+    Conflict,
+    HigherVote(Vote),
+}
+
+impl HeartbeatOutcome {
+    /// The result of a heartbeat that named `previous` as the follower's last entry.
+    pub(crate) fn into_result(self, previous: Option<LogId>) -> Result<AppendResult<TypeConfig>, MissingField> {
+        match self {
+            Self::Agreed => Ok(Ok(previous)),
+            Self::Conflict => {
+                let log_id =
+                    previous.ok_or(MissingField { message: "a conflicting heartbeat", field_name: "its position" })?;
+                Ok(Err(AppendError::Conflict { log_id, hint: None }))
             }
-            AppendEntriesResponse::Conflict => Answer::Conflict(wire::Conflict {}),
-            AppendEntriesResponse::HigherVote(vote) => Answer::HigherVote(vote.into()),
-        };
-        Self { answer: Some(outcome) }
+            Self::HigherVote(vote) => Ok(Err(AppendError::HigherVote(vote))),
+        }
     }
 }
 
-impl TryFrom<wire::HeartbeatResponse> for AppendEntriesResponse<TypeConfig> {
+impl From<AppendResult<TypeConfig>> for HeartbeatOutcome {
+    fn from(result: AppendResult<TypeConfig>) -> Self {
+        match result {
+            Ok(_) => Self::Agreed,
+            Err(AppendError::Conflict { .. }) => Self::Conflict,
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(vote),
+        }
+    }
+}
+
+impl From<HeartbeatOutcome> for wire::HeartbeatResponse {
+    fn from(outcome: HeartbeatOutcome) -> Self {
+        use wire::heartbeat_response::Answer;
+        let answer = match outcome {
+            HeartbeatOutcome::Agreed => Answer::Agreed(wire::Agreed {}),
+            HeartbeatOutcome::Conflict => Answer::Conflict(wire::Conflict {}),
+            HeartbeatOutcome::HigherVote(vote) => Answer::HigherVote(vote.into()),
+        };
+        Self { answer: Some(answer) }
+    }
+}
+
+impl TryFrom<wire::HeartbeatResponse> for HeartbeatOutcome {
     type Error = MissingField;
 
     fn try_from(response: wire::HeartbeatResponse) -> Result<Self, MissingField> {
         use wire::heartbeat_response::Answer;
         match response.answer {
-            Some(Answer::Agreed(_)) => Ok(Self::Success),
+            Some(Answer::Agreed(_)) => Ok(Self::Agreed),
             Some(Answer::Conflict(_)) => Ok(Self::Conflict),
             Some(Answer::HigherVote(vote)) => Ok(Self::HigherVote(vote.into())),
             None => Err(MissingField { message: "a heartbeat response", field_name: "its result" }),
@@ -241,24 +272,55 @@ impl TryFrom<wire::HeartbeatResponse> for AppendEntriesResponse<TypeConfig> {
 
 // === elections ===
 
-impl From<VoteRequest<TypeConfig>> for wire::VoteRequest {
-    fn from(request: VoteRequest<TypeConfig>) -> Self {
-        Self {
-            vote: Some(request.vote.into()),
-            last: optional(request.last_log_id),
-            leadership_transfer: request.leadership_transfer,
+/// A request for a vote or pre-vote. Unlike openraft's, it does not name the leader that authorized a transfer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Candidacy {
+    pub(crate) vote: Vote,
+    pub(crate) last: Option<LogId>,
+    pub(crate) is_transfer: bool,
+}
+
+impl Candidacy {
+    /// The request for a voter whose own vote is `current`.
+    ///
+    /// The target of a transfer campaigns in the term after its leader's, and a term has one leader. So the transfer
+    /// overrides the voter's lease only if the voter follows a leader of exactly that term. A delayed request must not
+    /// end the lease of a later leader.
+    pub(crate) fn for_voter(self, current: Vote) -> VoteRequest<TypeConfig> {
+        let follows_authorizer =
+            current.committed && current.leader_id.term.checked_add(1) == Some(self.vote.leader_id.term);
+        VoteRequest {
+            vote: self.vote,
+            last_log_id: self.last,
+            leadership_transfer_from: (self.is_transfer && follows_authorizer).then_some(current),
         }
     }
 }
 
-impl TryFrom<wire::VoteRequest> for VoteRequest<TypeConfig> {
+impl From<VoteRequest<TypeConfig>> for Candidacy {
+    fn from(request: VoteRequest<TypeConfig>) -> Self {
+        Self { vote: request.vote, last: request.last_log_id, is_transfer: request.leadership_transfer_from.is_some() }
+    }
+}
+
+impl From<Candidacy> for wire::VoteRequest {
+    fn from(candidacy: Candidacy) -> Self {
+        Self {
+            vote: Some(candidacy.vote.into()),
+            last: optional(candidacy.last),
+            leadership_transfer: candidacy.is_transfer,
+        }
+    }
+}
+
+impl TryFrom<wire::VoteRequest> for Candidacy {
     type Error = MissingField;
 
     fn try_from(request: wire::VoteRequest) -> Result<Self, MissingField> {
         Ok(Self {
             vote: required(request.vote, "a vote request", "the candidate's vote")?,
-            last_log_id: optional(request.last),
-            leadership_transfer: request.leadership_transfer,
+            last: optional(request.last),
+            is_transfer: request.leadership_transfer,
         })
     }
 }
@@ -384,7 +446,7 @@ mod tests {
     fn release_0_1_messages_are_rejected_not_misread() {
         // A vote for node 1 in term 7, as release 0.1 encoded it in field 1.
         let sent = [0x0a, 7, 1, 7, 1, 1, 0, 0, 0];
-        let vote = VoteRequest::try_from(wire::VoteRequest::decode(&sent[..]).expect("a message"));
+        let vote = Candidacy::try_from(wire::VoteRequest::decode(&sent[..]).expect("a message"));
         assert_eq!(vote.expect_err("should be rejected").to_string(), "a vote request is missing the candidate's vote");
         assert!(AppendEntriesRequest::try_from(wire::AppendRequest::decode(&sent[..]).expect("a message")).is_err());
         assert!(AppendEntriesRequest::try_from(wire::HeartbeatRequest::decode(&sent[..]).expect("a message")).is_err());
@@ -392,5 +454,17 @@ mod tests {
         assert!(TransferLeaderRequest::try_from(transfer).is_err());
         let header = wire::SnapshotHeader::decode(&sent[..]).expect("a message");
         assert!(<(Vote, SnapshotMeta)>::try_from(header).is_err());
+    }
+
+    #[test]
+    fn a_transfer_overrides_only_the_lease_of_the_leader_that_authorized_it() {
+        let transfer = Candidacy { vote: Vote::new(5, 2), last: None, is_transfer: true };
+        let authorizer = Vote::new_committed(4, 1);
+        assert_eq!(transfer.for_voter(authorizer).leadership_transfer_from, Some(authorizer));
+        for other in [Vote::new_committed(3, 1), Vote::new_committed(5, 3), Vote::new(4, 1)] {
+            assert_eq!(transfer.for_voter(other).leadership_transfer_from, None, "{other}");
+        }
+        let election = Candidacy { is_transfer: false, ..transfer };
+        assert_eq!(election.for_voter(authorizer).leadership_transfer_from, None);
     }
 }

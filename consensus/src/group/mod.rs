@@ -19,7 +19,6 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, Fatal, InitializeError, LinearizableReadError, RaftError};
 use openraft::type_config::alias::WatchReceiverOf;
 use openraft::{EmptyNode, Instant as _, RaftMetrics, ReadPolicy, ServerState};
-use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
@@ -47,8 +46,6 @@ struct Inner {
     lease: Arc<Lease>,
     /// Until this time, a lease that the replica granted before it restarted may still be valid.
     elections_start_at: Instant,
-    /// When this replica last accepted a leader's heartbeat.
-    last_heartbeat: Mutex<Option<Instant>>,
     runtime: Handle,
     /// Resolves when the apply task has exited.
     apply_done: tokio::sync::Mutex<oneshot::Receiver<()>>,
@@ -109,18 +106,7 @@ impl Group {
         apply_done: oneshot::Receiver<()>,
     ) -> Self {
         let (metrics, apply_done) = (raft.metrics(), tokio::sync::Mutex::new(apply_done));
-        Self {
-            inner: Arc::new(Inner {
-                raft,
-                metrics,
-                replica,
-                lease,
-                elections_start_at,
-                last_heartbeat: Mutex::default(),
-                runtime,
-                apply_done,
-            }),
-        }
+        Self { inner: Arc::new(Inner { raft, metrics, replica, lease, elections_start_at, runtime, apply_done }) }
     }
 
     pub(crate) fn raft(&self) -> &Raft {
@@ -157,14 +143,6 @@ impl Group {
     pub(crate) fn update_campaigning(&self) {
         let can_campaign = self.startup_delay_has_passed() && self.inner.replica.store.read_only().is_none();
         self.inner.raft.runtime_config().elect(can_campaign);
-    }
-
-    pub(crate) fn record_heartbeat(&self) {
-        *self.inner.last_heartbeat.lock() = Some(Instant::now());
-    }
-
-    pub(crate) fn has_heartbeat_within(&self, period: Duration) -> bool {
-        self.inner.last_heartbeat.lock().is_some_and(|at| at.elapsed() < period)
     }
 
     /// The number of other replicas, if this one is running as their leader.

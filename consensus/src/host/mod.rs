@@ -362,7 +362,8 @@ async fn start_replica(
     let group_generation = (group, replica.generation);
     let clients = ClientFactory { pool, group_generation, replica: replica.clone(), lease: lease.clone() };
     let raft_error = |fatal: openraft::errors::Fatal<_>| HostError::Raft { group, reason: fatal.to_string() };
-    let raft = Raft::new(local_id, config, clients, log_store, state_machine).await.map_err(raft_error)?;
+    let raft = Raft::new(local_id, config, clients, log_store, state_machine).await;
+    let raft = raft.map_err(|error| HostError::Raft { group, reason: error.to_string() })?;
     // Once the Raft task has responded, its metrics reflect the stored state.
     raft.with_raft_state(|_| ()).await.map_err(raft_error)?;
     let group = Group::new(raft, replica, lease, elections_start_at, handle.clone(), apply_done);

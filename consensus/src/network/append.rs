@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::{Stream, StreamExt, stream};
 use openraft::OptionalSend;
 use openraft::errors::RPCError;
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use prost::Message;
 use tokio::sync::{Semaphore, watch};
 use tonic::Streaming;
@@ -19,7 +19,7 @@ use crate::network::throttle::Throttle;
 use crate::raft::raft_types::TypeConfig;
 use crate::types::NodeId;
 
-type AppendResult = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
+type StreamItem = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 /// The flow control window, shared by both directions of a stream.
 struct Window {
@@ -46,12 +46,12 @@ pub(crate) async fn open_append_stream<S, L>(
     group_generation: GroupGeneration,
     input: S,
     is_learner: L,
-) -> Result<impl Stream<Item = AppendResult> + Send + use<S, L>, RPCError<TypeConfig>>
+) -> Result<impl Stream<Item = StreamItem> + Send + use<S, L>, RPCError<TypeConfig>>
 where
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     L: Fn() -> bool + Send + 'static,
 {
-    // openraft only backs off after a failure when `input` is polled, so poll it before anything can fail.
+    // Open no stream before there is a request to send.
     let mut input = input.peekable();
     std::pin::Pin::new(&mut input).peek().await;
     let mut connection = pool.get(to, TrafficClass::Append).map_err(unreachable)?;
@@ -103,7 +103,7 @@ where
 // === impl ResponseReader ===
 
 impl ResponseReader {
-    async fn next(&mut self) -> Option<AppendResult> {
+    async fn next(&mut self) -> Option<StreamItem> {
         let timeout = Duration::from_millis(self.pool.options.append_progress_ms);
         let (mut sent, received) = (self.window.sent.subscribe(), self.received);
         // A stream without outstanding requests may stay open, and runs no timer.
@@ -123,7 +123,7 @@ impl ResponseReader {
             Ok(response) => {
                 self.received += 1;
                 self.window.permits.add_permits(1);
-                StreamAppendResult::try_from(response).map_err(|error| unreachable(error).into())
+                AppendResult::try_from(response).map_err(|error| unreachable(error).into())
             }
             Err(status) => {
                 self.pool.report_failure(&self.connection, &status);

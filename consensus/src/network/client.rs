@@ -12,15 +12,15 @@ use futures::{FutureExt, Stream, StreamExt};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
+    VoteResponse,
 };
 use openraft::{EmptyNode, OptionalSend, RaftNetworkV2};
 use tokio::time::Instant;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
-use crate::encoding::messages::MissingField;
+use crate::encoding::messages::{Candidacy, HeartbeatOutcome, MissingField};
 use crate::encoding::wire;
 use crate::encoding::wire::heartbeat_batch_response::Result as HeartbeatResult;
 use crate::encoding::wire::raft_client::RaftClient;
@@ -119,33 +119,33 @@ impl RaftNetworkV2<TypeConfig> for Client {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         if !rpc.entries.is_empty() {
             // openraft only sends entries on append streams. This RPC would drop them.
             return Err(unreachable("a heartbeat must not contain entries").into());
         }
         let term = rpc.vote.leader_id.term;
+        let previous = rpc.prev_log_id;
         // Taken before sending, so the follower's lease cannot have started earlier.
         let sent_at = Instant::now();
         let request = wire::HeartbeatRequest::from(rpc);
-        let response =
-            match self.pool.heartbeats.send(self.to, self.group_generation, request).await {
-                Some(HeartbeatResult::Response(response)) => {
-                    AppendEntriesResponse::try_from(response).map_err(unreachable)?
-                }
-                Some(HeartbeatResult::Error(error)) => return Err(unreachable(error).into()),
-                None => {
-                    self.call(request, option.hard_ttl(), |mut client, request| async move {
-                        client.heartbeat(request).await
-                    })
-                    .await?
-                }
-            };
+        let response = match self.pool.heartbeats.send(self.to, self.group_generation, request).await {
+            Some(HeartbeatResult::Response(response)) => HeartbeatOutcome::try_from(response).map_err(unreachable)?,
+            Some(HeartbeatResult::Error(error)) => return Err(unreachable(error).into()),
+            None => {
+                self.call(
+                    request,
+                    option.hard_ttl(),
+                    |mut client, request| async move { client.heartbeat(request).await },
+                )
+                .await?
+            }
+        };
         // A follower that knows of a higher vote grants no lease.
-        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+        if !matches!(response, HeartbeatOutcome::HigherVote(_)) {
             self.lease.record_ack(self.to, term, sent_at);
         }
-        Ok(response)
+        Ok(response.into_result(previous).map_err(unreachable)?)
     }
 
     fn stream_append<'s, S>(
@@ -154,7 +154,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         option: RPCOption,
     ) -> BoxFuture<
         's,
-        Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>, RPCError<TypeConfig>>,
+        Result<BoxStream<'s, Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>>, RPCError<TypeConfig>>,
     >
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
@@ -174,7 +174,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.call(wire::VoteRequest::from(rpc), option.hard_ttl(), |mut client, request| async move {
+        self.call(wire::VoteRequest::from(Candidacy::from(rpc)), option.hard_ttl(), |mut client, request| async move {
             client.vote(request).await
         })
         .await
@@ -185,7 +185,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.call(wire::VoteRequest::from(rpc), option.hard_ttl(), |mut client, request| async move {
+        self.call(wire::VoteRequest::from(Candidacy::from(rpc)), option.hard_ttl(), |mut client, request| async move {
             client.pre_vote(request).await
         })
         .await

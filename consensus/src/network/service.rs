@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::{BoxStream, FuturesUnordered};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest};
+use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::config::HostOptions;
-use crate::encoding::messages::MissingField;
+use crate::encoding::messages::{Candidacy, HeartbeatOutcome, MissingField};
 use crate::encoding::wire;
 use crate::encoding::wire::heartbeat_batch_response::Result as HeartbeatResult;
 use crate::encoding::wire::raft_server::Raft;
@@ -135,11 +135,8 @@ async fn accept_heartbeat(
 ) -> Result<wire::HeartbeatResponse, Status> {
     let rpc: AppendEntriesRequest<TypeConfig> = decode_request(Request::new(request))?;
     sender.verify_vote(&rpc.vote)?;
-    let response = group.raft().append_entries(rpc).await.map_err(stopped_status)?;
-    if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
-        group.record_heartbeat();
-    }
-    Ok(response.into())
+    let result = group.raft().append_entries(rpc).await.map_err(stopped_status)?;
+    Ok(HeartbeatOutcome::from(result).into())
 }
 
 #[tonic::async_trait]
@@ -215,10 +212,12 @@ impl Raft for Service {
 
     async fn vote(&self, request: Request<wire::VoteRequest>) -> Result<Response<wire::VoteResponse>, Status> {
         let (group, sender) = self.resolve_voting_group(&request)?;
-        let rpc: VoteRequest<TypeConfig> = decode_request(request)?;
-        sender.verify_vote(&rpc.vote)?;
-        let term = rpc.vote.leader_id.term;
-        let response = group.raft().vote(rpc).await;
+        let candidacy: Candidacy = decode_request(request)?;
+        sender.verify_vote(&candidacy.vote)?;
+        let term = candidacy.vote.leader_id.term;
+        // If the vote changes before openraft handles the request, openraft treats it as an ordinary election.
+        let current = group.raft().with_raft_state(|state| *state.vote_ref()).await.map_err(stopped_status)?;
+        let response = group.raft().vote(candidacy.for_voter(current)).await;
         if response.as_ref().is_ok_and(|response| response.vote_granted) {
             group.lease().record_vote(term);
         }
@@ -227,9 +226,9 @@ impl Raft for Service {
 
     async fn pre_vote(&self, request: Request<wire::VoteRequest>) -> Result<Response<wire::VoteResponse>, Status> {
         let (group, sender) = self.resolve_voting_group(&request)?;
-        let rpc: VoteRequest<TypeConfig> = decode_request(request)?;
-        sender.verify_vote(&rpc.vote)?;
-        reply(group.raft().pre_vote(rpc).await)
+        let candidacy: Candidacy = decode_request(request)?;
+        sender.verify_vote(&candidacy.vote)?;
+        reply(group.raft().pre_vote(VoteRequest::new(candidacy.vote, candidacy.last)).await)
     }
 
     async fn transfer_leader(

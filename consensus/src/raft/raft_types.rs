@@ -28,7 +28,7 @@ pub struct Reply(pub Vec<u8>);
 
 pub(crate) type LogId = LogIdOf<TypeConfig>;
 pub(crate) type Entry = EntryOf<TypeConfig>;
-pub(crate) type Payload = openraft::EntryPayload<Command, NodeId, EmptyNode>;
+pub(crate) type Payload = openraft::EntryPayload<Command, RaftMembership>;
 pub(crate) type RaftMembership = openraft::Membership<NodeId, EmptyNode>;
 pub(crate) type Vote = VoteOf<TypeConfig>;
 pub(crate) type StoredMembership = StoredMembershipOf<TypeConfig>;
@@ -46,6 +46,8 @@ impl RaftTypeConfig for TypeConfig {
     // At most one leader per term, so that (term, index) identifies an entry.
     type LeaderId = openraft::impls::leader_id_std::LeaderId<u64, NodeId>;
     type Vote = openraft::Vote<Self::LeaderId>;
+    type Membership = RaftMembership;
+    type MembershipEdit = openraft::ChangeMembers<NodeId, EmptyNode>;
     type Payload = Payload;
     type Entry = openraft::Entry<<Self::LeaderId as RaftLeaderId>::Committed, Payload>;
     // openraft deprecates this path only because the runtime has moved to its own crate.
@@ -74,7 +76,10 @@ pub(crate) fn log_id(at: LogPosition) -> LogId {
 
 /// Converts an openraft membership to a [`Membership`].
 pub(crate) fn membership(source: &RaftMembership) -> Arc<Membership> {
-    Arc::new(Membership { configs: source.get_joint_config().clone(), learners: source.learner_ids().collect() })
+    Arc::new(Membership {
+        configs: source.get_joint_config().clone(),
+        learners: source.non_write_voter_ids().collect(),
+    })
 }
 
 // === impl Command, Reply ===

@@ -13,7 +13,7 @@ use dnc_consensus::{
 use dnc_core::codec;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, PreconditionFailed, RaftError};
-use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
+use openraft::raft::{AppendEntriesRequest, StreamAppendError, TransferLeaderRequest, VoteRequest};
 use openraft::{ChangeMembers, EmptyNode, Precondition, RaftMetrics, ServerState};
 use openraft_rt::AsyncRuntime;
 use parking_lot::Mutex;
@@ -214,7 +214,9 @@ impl Host {
         let raft = &group.raft;
         match kind {
             "append" => {
-                encode_response(raft.append_entries(decode_request::<AppendEntriesRequest<TypeConfig>>(&body)?).await)
+                let result = raft.append_entries(decode_request::<AppendEntriesRequest<TypeConfig>>(&body)?).await;
+                // As in production, the conflict hint is not sent.
+                encode_response(result.map(|result| result.map_err(StreamAppendError::from)))
             }
             "vote" => {
                 let request = decode_request::<VoteRequest<TypeConfig>>(&body)?;
@@ -258,11 +260,10 @@ fn config(snapshot_entries: u64) -> openraft::Config {
         install_snapshot_timeout: 3_000,
         max_payload_entries: 64,
         max_append_entries: Some(1_024),
-        replication_lag_threshold: snapshot_entries * 2,
         snapshot_policy: openraft::SnapshotPolicy::LogsSinceLast(snapshot_entries),
         max_in_snapshot_log_to_keep: snapshot_entries / 2,
         purge_batch_size: (snapshot_entries / 4).max(1),
-        backoff: "50ms 100ms 200ms ..500ms".to_owned(),
+        backoff: Some("50ms 100ms 200ms ..500ms".to_owned()),
         enable_elect: false,
         enable_pre_vote: Some(true),
         enable_leader_restore: Some(false),

@@ -51,7 +51,8 @@ pub type SnapshotMeta = SnapshotMetaOf<TypeConfig>;
 /// A snapshot's keys and values, in key order.
 pub type SnapshotPairs = Arc<Vec<(Vec<u8>, Vec<u8>)>>;
 
-type Payload = openraft::EntryPayload<Command, NodeId, EmptyNode>;
+type RaftMembership = openraft::Membership<NodeId, EmptyNode>;
+type Payload = openraft::EntryPayload<Command, RaftMembership>;
 type Snapshot = SnapshotOf<TypeConfig, SnapshotPairs>;
 type Raft = openraft::Raft<TypeConfig, machine::StateMachineAdapter>;
 
@@ -63,6 +64,8 @@ impl RaftTypeConfig for TypeConfig {
     type Term = u64;
     type LeaderId = openraft::impls::leader_id_std::LeaderId<u64, NodeId>;
     type Vote = openraft::Vote<Self::LeaderId>;
+    type Membership = RaftMembership;
+    type MembershipEdit = openraft::ChangeMembers<NodeId, EmptyNode>;
     type Payload = Payload;
     type Entry = openraft::Entry<<Self::LeaderId as RaftLeaderId>::Committed, Payload>;
     type AsyncRuntime = SimRuntime;
@@ -86,8 +89,11 @@ fn log_id(log_position: LogPosition) -> LogId {
     LogId::new(CommittedLeaderIdOf::<TypeConfig>::from(log_position.term), log_position.index)
 }
 
-fn membership(config: &openraft::Membership<NodeId, EmptyNode>) -> Arc<Membership> {
-    Arc::new(Membership { configs: config.get_joint_config().clone(), learners: config.learner_ids().collect() })
+fn membership(config: &RaftMembership) -> Arc<Membership> {
+    Arc::new(Membership {
+        configs: config.get_joint_config().clone(),
+        learners: config.non_write_voter_ids().collect(),
+    })
 }
 
 macro_rules! impl_fmt_as_size {

@@ -9,8 +9,8 @@ use dnc_core::codec;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, StreamAppendError, StreamAppendResult,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{EmptyNode, OptionalSend, RaftNetworkV2};
 use serde::Serialize;
@@ -72,13 +72,13 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         let sent_at = Instant::now();
-        let response = self.call("append", &rpc, option.hard_ttl()).await?;
-        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+        let response: StreamAppendResult<TypeConfig> = self.call("append", &rpc, option.hard_ttl()).await?;
+        if !matches!(response, Err(StreamAppendError::HigherVote(_))) {
             self.lease.record_ack(self.to, rpc.vote.leader_id.term, sent_at);
         }
-        Ok(response)
+        Ok(response.map_err(AppendError::from))
     }
 
     async fn vote(
