@@ -7,6 +7,7 @@
 pub mod binary;
 pub mod cluster;
 pub mod command;
+pub mod dev_cli;
 pub mod grpc;
 pub mod history;
 pub mod http;

@@ -1,11 +1,10 @@
 //! Attempt limits, from the gate to the report. The chaos scenario `race-for-attempts` adds faults.
 
 use anyhow::{Result, ensure};
+use dnc_tests::dev_cli::DevCli;
 use dnc_tests::http;
 use dnc_tests::ordinary::days_ago;
 use jiff::{SignedDuration, Timestamp};
-
-use crate::cli::cli_mistakes::DevCli;
 
 const FLORIDA: &str = "3055559001";
 const ILLINOIS: &str = "3125559001";

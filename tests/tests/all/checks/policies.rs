@@ -4,9 +4,8 @@
 //! an argument.
 
 use anyhow::{Result, ensure};
+use dnc_tests::dev_cli::DevCli;
 use dnc_tests::ordinary::days_ago;
-
-use crate::cli::cli_mistakes::DevCli;
 
 const MOBILE: &str = "3125559001";
 const LANDLINE: &str = "3125558001";

@@ -13,11 +13,10 @@ use dnc_proto::v1::scrub_response::Event;
 use dnc_proto::v1::scrub_service_client::ScrubServiceClient;
 use dnc_tests::binary::dnc;
 use dnc_tests::cluster::READY_TIMEOUT;
+use dnc_tests::dev_cli::DevCli;
 use dnc_tests::ordinary::days_ago;
 use dnc_tests::wait::until;
 use serde_json::Value;
-
-use crate::cli::cli_mistakes::DevCli;
 
 /// 0100 and 0101 are on the federal list.
 const LEADS: &str = "Name,Zip,Phone\r\nA,06010,312-555-0100\r\nB,06010,312-555-9001\r\nC,06010,312-555-0101\r\nD,06010,312-555-9002\r\n";

@@ -1,10 +1,9 @@
 //! Tests that what the service says about itself agrees with what it does.
 
 use anyhow::{Result, ensure};
+use dnc_tests::dev_cli::DevCli;
 use dnc_tests::http;
 use dnc_tests::ordinary::days_ago;
-
-use crate::cli::cli_mistakes::DevCli;
 
 /// Compares the predicted verdicts with `expected`, and with a real check in each area code.
 async fn expect_verdicts(cli: &DevCli, expected: &str) -> Result<()> {

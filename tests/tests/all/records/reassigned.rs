@@ -1,9 +1,8 @@
 //! Answers from the Reassigned Numbers Database and deactivation files end exemptions, and nothing else.
 
 use anyhow::{Context, Result, ensure};
+use dnc_tests::dev_cli::DevCli;
 use dnc_tests::ordinary::days_ago;
-
-use crate::cli::cli_mistakes::DevCli;
 
 /// On the federal list, each with a consent of 90 days ago.
 const NUMBERS: [&str; 4] = ["3125550100", "3125550101", "3125550102", "3125550103"];

@@ -4,11 +4,10 @@ use anyhow::{Result, ensure};
 use dnc_proto::v1;
 use dnc_proto::v1::upload_service_client::UploadServiceClient;
 use dnc_proto::v1::{upload_exemptions_request, upload_removals_request, upload_suppressions_request};
+use dnc_tests::dev_cli::DevCli;
 use dnc_tests::http;
 use dnc_tests::ordinary::days_ago;
 use serde_json::{Value, json};
-
-use crate::cli::cli_mistakes::DevCli;
 
 const ADD: &str = "suppression/upload?reason=asked&added_by=crm";
 const REMOVE: &str = "suppression/upload-removals?reason=mistake";

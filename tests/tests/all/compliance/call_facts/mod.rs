@@ -6,11 +6,10 @@ mod requests;
 
 use anyhow::{Context, Result, ensure};
 use dnc_proto::v1;
+use dnc_tests::dev_cli::DevCli;
 use dnc_tests::ordinary::days_ago;
 use jiff::Timestamp;
 use serde_json::{Value, json};
-
-use crate::cli::cli_mistakes::DevCli;
 
 const LISTED: &str = "3125550100";
 
