@@ -5,5 +5,6 @@
 mod blocks;
 mod catalog;
 mod coverage;
+mod layers;
 mod numbers;
 mod restore;
