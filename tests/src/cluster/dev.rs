@@ -1,4 +1,4 @@
-//! Runs `dnc dev`, a whole cluster in one process, for tests that need only the router's API.
+//! Runs `dnc dev` or `dnc server`, a whole cluster in one process, for tests that need only the router's API.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -34,6 +34,23 @@ impl DevCluster {
 
     /// Like [`Self::start`], with additional `(flag, value)` pairs.
     pub async fn start_with(binary: &Path, data_dir: &Path, extra_flags: &[(&str, String)]) -> Result<DevCluster> {
+        let mut dev = DevCluster::launch(binary, &["dev"], data_dir, extra_flags).await?;
+        dev.process.wait_ready(READY_TIMEOUT).await?;
+        wait_healthy(dev.rest_addr()).await?;
+        Ok(dev)
+    }
+
+    /// Starts `dnc server` on `data_dir` with REST in plaintext, as behind a proxy. Does not wait until it is ready.
+    pub async fn start_server(binary: &Path, data_dir: &Path) -> Result<DevCluster> {
+        DevCluster::launch(binary, &["server", "--behind-proxy", "--url", "https://localhost"], data_dir, &[]).await
+    }
+
+    async fn launch(
+        binary: &Path,
+        command: &[&str],
+        data_dir: &Path,
+        extra_flags: &[(&str, String)],
+    ) -> Result<DevCluster> {
         let lock = lock::MachineLock::acquire().await?;
         let dir = tempfile::tempdir()?;
         let (grpc, http) = (ports::free()?, ports::free()?);
@@ -48,7 +65,7 @@ impl DevCluster {
             role: Role::Router,
             index: 0,
             binary: launch::pin_binary(binary, dir.path(), "dnc")?,
-            arguments: ["dev".to_owned()].into_iter().chain(flags).collect(),
+            arguments: command.iter().map(ToString::to_string).chain(flags).collect(),
             grpc,
             http,
             data_dir: data_dir.to_path_buf(),
@@ -56,10 +73,7 @@ impl DevCluster {
             log_filter: LOG_FILTER.to_owned(),
             options: ProcessOptions::default(),
         })?;
-        let mut dev = DevCluster { process, _dir: dir, _lock: lock };
-        dev.process.wait_ready(READY_TIMEOUT).await?;
-        wait_healthy(dev.rest_addr()).await?;
-        Ok(dev)
+        Ok(DevCluster { process, _dir: dir, _lock: lock })
     }
 
     pub fn rest_addr(&self) -> SocketAddr {
@@ -83,7 +97,7 @@ impl DevCluster {
     /// Sends SIGTERM and waits for a successful exit. The data directory is kept.
     pub async fn stop(mut self) -> Result<()> {
         let status = self.process.terminate(SHUTDOWN_TIMEOUT).await?;
-        ensure!(status.success(), "dnc dev exited with {status}: {}", fs::read_to_string(&self.process.log)?);
+        ensure!(status.success(), "dnc exited with {status}: {}", fs::read_to_string(&self.process.log)?);
         Ok(())
     }
 }

@@ -12,6 +12,7 @@ pub mod grpc;
 pub mod operations;
 pub mod responses;
 pub mod rest;
+pub mod server;
 mod write;
 
 use std::fs;
@@ -73,6 +74,11 @@ impl Release {
     pub fn unpack(&self, name: &str, destination: &Path) -> Result<()> {
         tar(Command::new("tar").arg("-xzf").arg(self.dir().join(name)).arg("-C").arg(destination))
     }
+}
+
+/// Packs the directory `name` in `parent`, without RocksDB's diagnostic logs.
+fn pack(parent: &Path, name: &str, archive: &Path) -> Result<()> {
+    tar(Command::new("tar").args(["--exclude=LOG*", "-czf"]).arg(archive).arg("-C").arg(parent).arg(name))
 }
 
 /// Runs a `tar` command, and fails with its stderr if it does not succeed.

@@ -26,6 +26,10 @@ const REQUESTS: &str = include_str!("../../released/fill-operations.txt");
 /// The query for the check and the call that the requests record for the tenant acme.
 const RECORDS_PATH: &str = "audit/records?call_id=released-1";
 
+/// The fields of a tenant's policies that change with the built-in law or the date.
+const BUILT_IN_POLICY_FIELDS: [&str; 7] =
+    ["version", "hours_rules", "consent_rules", "state_laws", "holidays", "notes", "diagnostics"];
+
 /// How long the audit log may take to open, or to archive a record.
 const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(90);
 
@@ -45,8 +49,14 @@ pub async fn fill(router: SocketAddr) -> Result<Vec<RecordedResponse>> {
     .await?;
 
     // Each query, with the fields of its response that change over time.
-    let queries: [(&str, &str, &[&str]); 10] = [
-        ("policies", "policies", &["version", "hours_rules", "consent_rules", "holidays", "notes"]),
+    let queries: [(&str, &str, &[&str]); 16] = [
+        ("history", "policies", &BUILT_IN_POLICY_FIELDS),
+        ("history", "layouts", &[]),
+        ("history", "history", &[]),
+        ("history", "suppression?prefix=201", &[]),
+        ("history", "exemptions/2015550182", &[]),
+        ("history", "users", &[]),
+        ("policies", "policies", &BUILT_IN_POLICY_FIELDS),
         ("policies", "exemptions/2015550161", &[]),
         ("policies", "suppression?prefix=201", &[]),
         ("policies", "check/2015550161?brand=south", &[]),

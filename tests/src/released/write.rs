@@ -7,7 +7,7 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
-use super::{commands, fill, fixtures_root, operations, responses, tar};
+use super::{commands, fill, fixtures_root, operations, pack, responses, server, tar};
 use crate::cluster::{DevCluster, READY_TIMEOUT};
 use crate::wait::until;
 use crate::{command, http};
@@ -60,13 +60,7 @@ pub async fn write(commit: &str, binary: &Path) -> Result<()> {
     ensure!(response.status == 200, "create a backup: {} {}", response.status, response.text());
     cluster.stop().await?;
     for (archive, name) in [("data.tar.gz", "data"), ("backup.tar.gz", "backups"), (CHANGE_LOG, "change-log")] {
-        // Exclude RocksDB's diagnostic logs, which are not data.
-        tar(Command::new("tar")
-            .args(["--exclude=LOG*", "-czf"])
-            .arg(out_dir.join(archive))
-            .arg("-C")
-            .arg(work_dir.path())
-            .arg(name))?;
+        pack(work_dir.path(), name, &out_dir.join(archive))?;
     }
-    Ok(())
+    server::write(binary, &out_dir).await
 }

@@ -9,7 +9,7 @@ use dnc_tests::cluster::DevCluster;
 use dnc_tests::http;
 use dnc_tests::released::operations::{self, PROOF_FILE, PUBLIC_KEY_FILE};
 use dnc_tests::released::responses::{self, RecordedResponse};
-use dnc_tests::released::{CHANGE_LOG, EXPORTS, Release, commands, grpc, rest, with_fixtures, write};
+use dnc_tests::released::{CHANGE_LOG, EXPORTS, Release, commands, grpc, rest, server, with_fixtures, write};
 use dnc_tests::wait::until;
 use serde_json::json;
 
@@ -135,6 +135,40 @@ async fn change_log_of_a_release_restores_with_same_responses() -> Result<()> {
         responses::replay(cluster.rest_addr(), &responses::expected_after_restore(recorded_responses(&release)?))
             .await?;
         cluster.stop().await?;
+    }
+    Ok(())
+}
+
+fn releases_with_server() -> Result<Vec<Release>> {
+    let releases: Vec<Release> =
+        with_fixtures()?.into_iter().filter(|release| release.dir().join(server::ARCHIVE).exists()).collect();
+    ensure!(!releases.is_empty(), "no release has a {}", server::ARCHIVE);
+    Ok(releases)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn server_directory_of_each_release_keeps_its_password_key_and_opt_out() -> Result<()> {
+    for release in releases_with_server()? {
+        let dir = tempfile::tempdir()?;
+        release.unpack(server::ARCHIVE, dir.path())?;
+        let fixture = dir.path().join(server::DIRECTORY);
+        let reopened = DevCluster::start_server(&dnc()?, &fixture.join("data")).await?;
+        server::verify(&reopened, &fixture).await?;
+        reopened.stop().await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn recovery_file_of_each_release_restores_its_password_key_and_opt_out() -> Result<()> {
+    for release in releases_with_server()? {
+        let dir = tempfile::tempdir()?;
+        release.unpack(server::ARCHIVE, dir.path())?;
+        let fixture = dir.path().join(server::DIRECTORY);
+        let replacement = DevCluster::start_server(&dnc()?, &dir.path().join("replacement")).await?;
+        server::restore(&replacement, &fixture).await?;
+        server::verify(&replacement, &fixture).await?;
+        replacement.stop().await?;
     }
     Ok(())
 }
