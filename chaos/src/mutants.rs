@@ -47,7 +47,7 @@ pub struct BugResult {
     /// How the bug changes the servers' behavior.
     #[serde(rename = "does")]
     pub description: &'static str,
-    /// The scenario that found the bug, if any.
+    /// The scenario or test that found the bug, if any.
     pub scenario: Option<&'static str>,
     /// The guarantees that were violated.
     #[serde(rename = "broken")]
@@ -97,9 +97,7 @@ fn bug_info(bug: Bug) -> (&'static str, &'static [&'static str]) {
         Bug::ReuseNodeId => ("a node that lost its data keeps its id", &["lost-volume-while-another-is-behind"]),
         Bug::LeaseNeverExpires => ("a leader uses an expired lease", &["split"]),
         Bug::LeaseDuringTransfer => ("a leader uses its lease during a transfer", &["handover-unheard"]),
-        Bug::VotesTooSoon => {
-            ("a restarted replica votes during an earlier lease", &["leader-half-cut-off-while-follower-restarts"])
-        }
+        Bug::VotesTooSoon => ("a restarted replica votes during an earlier lease", &[]),
         Bug::RemovedReplicaStays => ("a moved replica keeps running", &["drain-while-another-is-killed"]),
         Bug::RespondBeforeRecord => ("a strict check returns before its record is replicated", &["kill-router"]),
         Bug::GapNotReported => ("no audit gap is reported for a silent router", &["kill-router"]),
@@ -112,6 +110,11 @@ fn bug_info(bug: Bug) -> (&'static str, &'static [&'static str]) {
         Bug::ZonesNotRespread => ("replicas do not return to a zone that was lost", &["lose-zones"]),
         Bug::ReservationsRace => ("concurrent reservations do not count each other", &["race-for-attempts"]),
     }
+}
+
+/// Returns the test of `dnc-consensus` that finds a bug whose window is too short for a scenario to hit.
+fn consensus_test(bug: Bug) -> Option<&'static str> {
+    (bug == Bug::VotesTooSoon).then_some("cluster::restarted_replica_elects_no_leader_during_its_earlier_lease")
 }
 
 /// Returns whether the bug is in the audit log, or its scenario needs the archive. Other bugs run faster without
@@ -143,9 +146,13 @@ pub async fn test_bugs(options: &MutantOptions) -> Result<RunOutcome> {
     };
     let mut used = BTreeSet::new();
     for bug in bugs {
-        let result = test_bug(options, bug).await?;
-        used.extend(result.scenario.map(|name| (name, needs_audit(bug))));
-        report.bug_results.push(result);
+        if let Some(test) = consensus_test(bug) {
+            report.run_consensus_test(test, bug)?;
+        } else {
+            let result = test_bug(options, bug).await?;
+            used.extend(result.scenario.map(|name| (name, needs_audit(bug))));
+            report.bug_results.push(result);
+        }
         report.write(options)?;
     }
     if options.control {
@@ -220,9 +227,43 @@ async fn run_scenario(
     Ok(run(&options).await?.verdict)
 }
 
+/// Builds one test of `dnc-consensus` with the planted bugs, runs it with `bug` enabled, and returns whether it passed.
+fn consensus_test_passes(test: &str, bug: Option<Bug>) -> Result<bool> {
+    print_line(&format!("\nplanted: {}", bug.map_or("nothing", Bug::name)));
+    let output = Command::new("cargo")
+        .args(["test", "--package", "dnc-consensus", "--features", "dnc-planted/on", "--test", "all"])
+        .args(["--", "--exact", test])
+        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .env_remove(dnc_planted::ENV_VAR)
+        .envs(bug.map(|bug| (dnc_planted::ENV_VAR, bug.name())))
+        .stderr(Stdio::inherit())
+        .output()
+        .context("run cargo")?;
+    // A build error or a missing test proves nothing.
+    ensure!(String::from_utf8_lossy(&output.stdout).contains("running 1 test"), "the test {test} did not run");
+    Ok(output.status.success())
+}
+
 // === impl MutantReport ===
 
 impl MutantReport {
+    /// Runs a test without and with `bug`, and records both results.
+    fn run_consensus_test(&mut self, test: &'static str, bug: Bug) -> Result<()> {
+        let passed = consensus_test_passes(test, None)?;
+        (if passed { &mut self.passed_controls } else { &mut self.failed_controls }).push(test);
+        let started = Instant::now();
+        let is_found = !consensus_test_passes(test, Some(bug))?;
+        self.bug_results.push(BugResult {
+            bug: bug.name(),
+            description: bug_info(bug).0,
+            scenario: is_found.then_some(test),
+            violated: Vec::new(),
+            seeds: 1,
+            seconds: started.elapsed().as_secs_f64(),
+        });
+        Ok(())
+    }
+
     fn write(&self, options: &MutantOptions) -> Result<()> {
         fs::create_dir_all(&options.results).context("create the results directory")?;
         let json = serde_json::to_vec_pretty(self).context("encode the table")?;
@@ -261,10 +302,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_bug_has_a_scenario_that_should_find_it() {
+    fn every_bug_has_a_scenario_or_test_that_should_find_it() {
         for bug in Bug::ALL {
             let (_, names) = bug_info(bug);
-            assert!(!names.is_empty() && names.iter().all(|name| scenarios::by_name(name).is_some()), "{bug:?}");
+            assert_eq!(names.is_empty(), consensus_test(bug).is_some(), "{bug:?}");
+            assert!(names.iter().all(|name| scenarios::by_name(name).is_some()), "{bug:?}");
         }
     }
 

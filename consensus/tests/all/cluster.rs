@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use dnc_consensus::testing::{Cluster, GROUP, KvMachine, TIMEOUT, wait_until};
 use dnc_consensus::{
@@ -183,6 +183,26 @@ async fn group_can_restart_within_a_process() {
         assert!(matches!(second_start, Some(HostError::AlreadyRunning(GROUP))));
         wait_until("the replica has caught up", || machine.applied() >= Some(at)).await;
     }
+    cluster.stop().await;
+}
+
+/// `make chaos-mutants` runs this test by name.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restarted_replica_elects_no_leader_during_its_earlier_lease() {
+    let mut cluster = Cluster::start().await;
+    let (at, _) = cluster.write("a=1").await;
+    cluster.wait_applied(at).await;
+    let leader = cluster.leader().await;
+    let restarted = (1..=3).find(|id| *id != leader).expect("a follower");
+    cluster.stop_node(restarted).await;
+    cluster.stop_node(leader).await;
+
+    // Several election timeouts long, so the third replica asks for this one's vote during the lease.
+    cluster.options.lease_ms = 4_000;
+    let lease_end = Instant::now() + Duration::from_millis(cluster.options.lease_ms);
+    cluster.start_node(restarted).await;
+    wait_until("a new leader", || cluster.nodes.values().any(|node| node.group.is_leader())).await;
+    assert!(Instant::now() >= lease_end, "a leader was elected during the lease");
     cluster.stop().await;
 }
 

@@ -56,7 +56,12 @@ impl RaftLogReader<TypeConfig> for LogStore {
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
-        Ok(self.context.disk().group(self.context.id, |state| state.vote))
+        let vote = self.context.disk().group(self.context.id, |state| state.vote);
+        if self.context.has_bug(PlantedBug::VotesTooSoon) {
+            // openraft also waits out the lease of a committed vote after a restart, which would hide the bug.
+            return Ok(vote.map(|vote| Vote { committed: false, ..vote }));
+        }
+        Ok(vote)
     }
 }
 
