@@ -23,7 +23,7 @@ use crate::moves::Rebalance;
 use crate::plan::{Action, TargetResolver, TargetSet};
 use crate::print_line;
 use crate::run::RunOptions;
-use crate::workloads::{Findings, Workloads};
+use crate::workloads::{Validation, Workloads};
 use crate::world::FaultyNetwork;
 
 /// How long the cluster may take to recover after its faults are removed.
@@ -116,7 +116,7 @@ impl Nemesis {
     }
 
     /// Stops the scenario-specific workloads. Returns their findings, or `None` if there were no such workloads.
-    pub async fn finish_workloads(&mut self) -> Result<Option<Findings>> {
+    pub async fn finish_workloads(&mut self) -> Result<Option<Validation>> {
         std::mem::take(&mut self.workloads).finish().await
     }
 

@@ -12,7 +12,7 @@ use dnc_tests::workload::{CHECK_DEADLINE, ClusterTarget, Workload, WorkloadConfi
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
-use crate::audit::{AuditFindings, AuditWorkload};
+use crate::audit::{AuditValidation, AuditWorkload};
 use crate::concurrent_op::ConcurrentOp;
 use crate::nemesis::{Nemesis, RoundError};
 use crate::plan::Action;
@@ -21,7 +21,7 @@ use crate::results::{RunResults, Step, git_commit};
 use crate::scenarios::Scenario;
 use crate::stats::{self, FaultWindow};
 use crate::verdict::{Evidence, RunOutcome, RunStats, Verdict};
-use crate::workloads::Findings;
+use crate::workloads::Validation;
 
 /// The fault-free time before and after the rounds, which provides the baseline latency.
 pub const BASELINE: Duration = Duration::from_secs(8);
@@ -99,8 +99,8 @@ struct Observations {
     numbers: Option<TestNumbers>,
     replicas_equal: Option<bool>,
     active_entries: Option<u64>,
-    workloads: Option<Findings>,
-    audit_findings: Option<AuditFindings>,
+    workloads: Option<Validation>,
+    audit_validation: Option<AuditValidation>,
 }
 
 async fn run_on_cluster(options: &RunOptions, mut nemesis: Nemesis, progress: &mut Progress) -> Result<RunResults> {
@@ -137,13 +137,13 @@ async fn run_on_cluster(options: &RunOptions, mut nemesis: Nemesis, progress: &m
         observed.sweep = history.sweep(&ClusterTarget::new(&endpoints)?).await;
         if let Some(audit_history) = audit_history {
             match audit_history.validate(&observed.events).await {
-                Ok(audit_findings) => observed.audit_findings = Some(audit_findings),
+                Ok(audit_validation) => observed.audit_validation = Some(audit_validation),
                 Err(error) => progress.recovery_error = Some(format!("{error:#}")),
             }
         }
     }
     match workloads {
-        Ok(findings) => observed.workloads = findings,
+        Ok(validation) => observed.workloads = validation,
         // This is bound to fail on a broken cluster, and must not mask the violations that the clients saw.
         Err(error) => {
             progress.injection_error.get_or_insert_with(|| format!("finish the scenario's workloads: {error:#}"));
@@ -228,7 +228,7 @@ fn evaluate(options: &RunOptions, progress: Progress, observed: &Observations) -
         recovery_times: &progress.recovery_times,
         replicas_equal: observed.replicas_equal,
         workloads: observed.workloads.as_ref(),
-        audit_findings: observed.audit_findings.as_ref(),
+        audit_validation: observed.audit_validation.as_ref(),
         injection_error: progress.injection_error.as_deref(),
         recovery_error: progress.recovery_error.as_deref(),
     });

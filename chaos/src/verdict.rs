@@ -2,17 +2,15 @@
 //!
 //! A guarantee that was never checked does not count as held. Only [`RunOutcome::Held`] exits with status 0. In the
 //! JSON and HTML reports, a guarantee is a `promise`, and `broken` means violated.
-//!
-//! *Findings* are the results of validating a workload's responses, including any violations.
 
 use std::time::Duration;
 
 use dnc_tests::history::{Report, Violation, ViolationKind};
 use serde::Serialize;
 
-use crate::audit::AuditFindings;
+use crate::audit::AuditValidation;
 use crate::stats::{FaultWindow, Latency};
-use crate::workloads::Findings;
+use crate::workloads::Validation;
 
 /// In scenarios that allow failed checks, how long after recovery a failure is still excused, because retries may be in
 /// progress.
@@ -63,9 +61,9 @@ pub struct Evidence<'a> {
     /// Whether the replicas were equal at the end, or `None` if they could not be compared.
     pub replicas_equal: Option<bool>,
     /// The findings of the scenario-specific workloads, if there were any.
-    pub workloads: Option<&'a Findings>,
+    pub workloads: Option<&'a Validation>,
     /// The audit log findings, if auditing was enabled.
-    pub audit_findings: Option<&'a AuditFindings>,
+    pub audit_validation: Option<&'a AuditValidation>,
     /// Why a fault could not be injected.
     pub injection_error: Option<&'a str>,
     /// Why the cluster did not recover.
@@ -147,13 +145,15 @@ impl Verdict {
                 failed_recoveries,
             ),
         ];
-        let workloads = evidence.workloads.map(|findings| (WORKLOAD_GUARANTEE, findings));
+        let workloads = evidence.workloads.map(|validation| (WORKLOAD_GUARANTEE, validation));
         let others: Vec<_> = workloads
             .into_iter()
-            .chain(evidence.audit_findings.into_iter().flat_map(AuditFindings::guarantees))
+            .chain(evidence.audit_validation.into_iter().flat_map(AuditValidation::guarantees))
             .collect();
         guarantees.extend(
-            others.iter().map(|(description, findings)| guarantee(description, findings.checked, findings.violations)),
+            others
+                .iter()
+                .map(|(description, validation)| guarantee(description, validation.checked, validation.violations)),
         );
         let unchecked = guarantees.iter().find(|guarantee| guarantee.checked == 0).map(|guarantee| guarantee.promise);
         let outcome = if guarantees.iter().any(|guarantee| guarantee.broken > 0) {
@@ -172,7 +172,7 @@ impl Verdict {
             failed_by_design: by_design.len(),
             broken: others
                 .iter()
-                .flat_map(|(_, findings)| findings.messages.iter().cloned())
+                .flat_map(|(_, validation)| validation.messages.iter().cloned())
                 .chain(broken.iter().map(ToString::to_string))
                 .take(MAX_REPORTED_VIOLATIONS)
                 .collect(),
@@ -225,7 +225,7 @@ mod tests {
             recovery_times: &RECOVERY_TIMES,
             replicas_equal: Some(true),
             workloads: None,
-            audit_findings: None,
+            audit_validation: None,
             injection_error: None,
             recovery_error: None,
         }
@@ -261,8 +261,8 @@ mod tests {
     fn workload_findings_affect_outcome() {
         let report = report(vec![]);
         let outcome = |checked, violations| {
-            let findings = Findings { checked, violations, messages: Vec::new() };
-            Verdict::from_evidence(&Evidence { workloads: Some(&findings), ..evidence(&report) }).outcome
+            let validation = Validation { checked, violations, messages: Vec::new() };
+            Verdict::from_evidence(&Evidence { workloads: Some(&validation), ..evidence(&report) }).outcome
         };
         assert_eq!(outcome(5, 0), RunOutcome::Held);
         assert_eq!(outcome(5, 1), RunOutcome::Broken);
@@ -273,10 +273,10 @@ mod tests {
     fn audit_findings_affect_outcome() {
         let report = report(vec![]);
         let outcome = |checked, violations| {
-            let passing = || Findings { checked: 5, ..Findings::default() };
-            let strict = Findings { checked, violations, messages: Vec::new() };
-            let findings = AuditFindings { strict, best_effort: passing(), changes: passing(), archive: passing() };
-            Verdict::from_evidence(&Evidence { audit_findings: Some(&findings), ..evidence(&report) }).outcome
+            let passing = || Validation { checked: 5, ..Validation::default() };
+            let strict = Validation { checked, violations, messages: Vec::new() };
+            let validation = AuditValidation { strict, best_effort: passing(), changes: passing(), archive: passing() };
+            Verdict::from_evidence(&Evidence { audit_validation: Some(&validation), ..evidence(&report) }).outcome
         };
         assert_eq!(
             [outcome(5, 0), outcome(5, 1), outcome(0, 0)],

@@ -2,7 +2,7 @@
 //! read rule, verdicts and replica placement.
 //!
 //! This crate does no I/O, reads no clock and starts no task. Callers pass in the time and the data, so tests and the
-//! simulator can drive it. Start at [`verdict`] for how a check is evaluated, at [`read_rule`] for when replica
+//! simulator can drive it. Start at [`verdict`] for how a check is evaluated, at [`verdict::read_rule`] for when replica
 //! responses are sufficient, and at [`catalog::Catalog::apply`] for how cluster metadata changes.
 
 pub mod base;

@@ -18,7 +18,7 @@ use dnc_core::number::block::{Block, BlockBuilder, BlockId};
 use dnc_core::registry::rule::{Pattern, Rule, RuleSet};
 use dnc_core::registry::{Coverage, RegistryKind, Settings, SourceFile};
 use dnc_core::verdict::read_rule::ReplicaReadStatus;
-use dnc_core::verdict::{CallScope, CheckTime, Findings};
+use dnc_core::verdict::{CallScope, CheckTime, Matches};
 use dnc_node::shard::ResidentVersion;
 use jiff::civil::date;
 
@@ -86,12 +86,12 @@ mod measured {
     #[inline(never)]
     pub fn judge_numbers(
         view: &View,
-        findings: &Findings,
+        matches: &Matches,
         scope: &CallScope,
         now: CheckTime,
         numbers: &[PhoneNumber],
     ) -> usize {
-        numbers.iter().map(|number| evaluate(*number, findings, view, scope, now).evidence.len()).sum()
+        numbers.iter().map(|number| evaluate(*number, matches, view, scope, now).evidence.len()).sum()
     }
 }
 
@@ -166,12 +166,12 @@ fn main() {
         (0..1_000).map(|_| [replica_status(1, /* leased */ false), replica_status(2, /* leased */ false)]).collect();
     let leases: Vec<[ReplicaReadStatus; 1]> = (0..1_000).map(|_| [replica_status(1, /* leased */ true)]).collect();
     let (view, rules) = (view(), rules());
-    let findings = Findings { lists: vec![FEDERAL], ..Findings::default() };
+    let matches = Matches { lists: vec![FEDERAL], ..Matches::default() };
     let (scope, now) =
         (CallScope::tenant(DEFAULT_TENANT_ID), CheckTime { today: date(2026, 11, 21), ms: 1_795_000_000_000 });
 
     // The first verdict parses the built-in tables, which is setup.
-    black_box(dnc_core::verdict::evaluate(numbers[0], &findings, &view, &scope, now));
+    black_box(dnc_core::verdict::evaluate(numbers[0], &matches, &view, &scope, now));
 
     black_box(measured::parse_numbers(black_box(&texts)));
     black_box(measured::shards_of_numbers(black_box(&numbers)));
@@ -183,7 +183,7 @@ fn main() {
     black_box(measured::match_rules(black_box(&rules), black_box(&numbers)));
     black_box(measured::judge_numbers(
         black_box(&view),
-        black_box(&findings),
+        black_box(&matches),
         black_box(&scope),
         now,
         black_box(&numbers),

@@ -13,7 +13,7 @@ use dnc_proto::v1::{AuditGap, AuditRecord, Suppression};
 use dnc_tests::history::{Event, Operation, WriteOutcome};
 use jiff::{SignedDuration, Timestamp};
 
-use crate::workloads::Findings;
+use crate::workloads::Validation;
 
 /// The tolerated difference between cluster time and the clients' clock.
 const MAX_CLOCK_SKEW: SignedDuration = SignedDuration::from_millis(100);
@@ -47,10 +47,10 @@ pub fn verify_checks(
     end: Timestamp,
     records: &[AuditRecord],
     gaps: &[AuditGap],
-) -> Findings {
+) -> Validation {
     let mut by_call: BTreeMap<&str, Vec<&AuditRecord>> = BTreeMap::new();
     records.iter().for_each(|record| by_call.entry(&record.call_id).or_default().push(record));
-    let mut findings = Findings::default();
+    let mut validation = Validation::default();
     for completed in clients {
         let router = completed.iter().find_map(|check| Some(&by_call.get(check.call_id.as_str())?[0].router));
         let gaps = || gaps.iter().filter(|gap| Some(&gap.router) == router);
@@ -62,17 +62,17 @@ pub fn verify_checks(
             last_response = received_at + MAX_CLOCK_SKEW;
             if let Some(records) = by_call.get(check.call_id.as_str()) {
                 since = sent_at - MAX_CLOCK_SKEW;
-                findings.record(1, verify_record(check, records));
+                validation.record(1, verify_record(check, records));
             } else {
                 let gap = gaps().find(|gap| gap_covers(gap, since, check));
-                findings.record(1, gap.map(drop).ok_or_else(|| anyhow!("{verdict} at {received_at} has no record")));
+                validation.record(1, gap.map(drop).ok_or_else(|| anyhow!("{verdict} at {received_at} has no record")));
             }
         }
         if last_response < end - MAX_SILENCE {
-            findings.record(1, Err(anyhow!("a client got no response from {last_response} until the end, at {end}")));
+            validation.record(1, Err(anyhow!("a client got no response from {last_response} until the end, at {end}")));
         }
     }
-    findings
+    validation
 }
 
 fn verify_record(check: &CompletedCheck, records: &[&AuditRecord]) -> Result<()> {
@@ -91,19 +91,19 @@ fn gap_covers(gap: &AuditGap, since: Timestamp, missing: &CompletedCheck) -> boo
 
 /// Verifies that there is a record for every acknowledged opt-out and removal in `history`, and for every active entry,
 /// no matter which client added it. No event may be recorded twice for one entry.
-pub fn verify_changes(history: &[Event], active: &[Suppression], records: &[AuditRecord]) -> Findings {
-    let (mut findings, mut seen) = (Findings::default(), BTreeSet::new());
+pub fn verify_changes(history: &[Event], active: &[Suppression], records: &[AuditRecord]) -> Validation {
+    let (mut validation, mut seen) = (Validation::default(), BTreeSet::new());
     let mut unmatched: BTreeMap<(String, &str), usize> = BTreeMap::new();
     for record in records.iter().filter(|record| [ADDED, REMOVED].contains(&record.event.as_str())) {
         if seen.insert((&record.phone_number, record.event.as_str(), record.details.get("entry_id"))) {
             *unmatched.entry((record.phone_number.clone(), &record.event)).or_default() += 1;
         } else {
-            findings.record(1, Err(anyhow!("record {} duplicates an entry's {} event", record.id, record.event)));
+            validation.record(1, Err(anyhow!("record {} duplicates an entry's {} event", record.id, record.event)));
         }
     }
     for Suppression { phone_number, suppression_id, .. } in active {
         let record = seen.get(&(phone_number, ADDED, Some(suppression_id)));
-        findings
+        validation
             .record(1, record.map(drop).ok_or_else(|| anyhow!("entry {suppression_id} is active but has no record")));
     }
     // If an opt-out was never acknowledged, its removal may have been a no-op.
@@ -119,9 +119,9 @@ pub fn verify_changes(history: &[Event], active: &[Suppression], records: &[Audi
         };
         let unmatched = unmatched.get_mut(&(event.number.to_string(), kind)).filter(|unmatched| **unmatched > 0);
         let matched = unmatched.map(|unmatched| *unmatched -= 1);
-        findings.record(1, matched.ok_or_else(|| anyhow!("{kind} at {} has no record", event.ended)));
+        validation.record(1, matched.ok_or_else(|| anyhow!("{kind} at {} has no record", event.ended)));
     }
-    findings
+    validation
 }
 
 #[cfg(test)]

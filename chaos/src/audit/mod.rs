@@ -22,7 +22,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use self::ledger::CompletedCheck;
-use crate::workloads::Findings;
+use crate::workloads::Validation;
 
 /// A dedicated test tenant: its name, its recording mode, and the range of pauses between its checks in milliseconds.
 type TenantSpec = (&'static str, &'static str, Range<u64>);
@@ -52,15 +52,15 @@ pub struct AuditHistory {
 
 /// The findings for each audit guarantee.
 #[derive(Clone, Debug, Default)]
-pub struct AuditFindings {
+pub struct AuditValidation {
     /// The strict tenant's checks.
-    pub strict: Findings,
+    pub strict: Validation,
     /// The best-effort tenant's checks.
-    pub best_effort: Findings,
+    pub best_effort: Validation,
     /// Opt-outs and removals.
-    pub changes: Findings,
+    pub changes: Validation,
     /// The integrity of the archive's blocks.
-    pub archive: Findings,
+    pub archive: Validation,
 }
 
 // === impl AuditWorkload ===
@@ -109,7 +109,7 @@ impl AuditWorkload {
 
 impl AuditHistory {
     /// Polls the archive until it passes validation or the wait times out, and returns the latest findings.
-    pub async fn validate(&self, history: &[Event]) -> Result<AuditFindings> {
+    pub async fn validate(&self, history: &[Event]) -> Result<AuditValidation> {
         // Reading the archive triggers archiving, which would hide a failure of the routers to archive automatically.
         let client = RouterEndpoint::client(&self.routers)?;
         until(ARCHIVE_TIMEOUT, "the routers to archive automatically", || async {
@@ -118,27 +118,27 @@ impl AuditHistory {
         .await?;
         let last = std::cell::RefCell::new(None);
         let result = until(ARCHIVE_TIMEOUT, "the archive to be read", || async {
-            let findings = self.validate_once(&client, history).await?;
-            let passed = findings.guarantees().iter().all(|(_, findings)| findings.violations == 0);
-            last.replace(Some(findings));
+            let validation = self.validate_once(&client, history).await?;
+            let passed = validation.guarantees().iter().all(|(_, validation)| validation.violations == 0);
+            last.replace(Some(validation));
             Ok(passed.then_some(()))
         })
         .await;
         last.take().ok_or_else(|| result.expect_err("a successful wait should have stored findings"))
     }
 
-    async fn validate_once(&self, client: &Client, history: &[Event]) -> Result<AuditFindings> {
+    async fn validate_once(&self, client: &Client, history: &[Event]) -> Result<AuditValidation> {
         let verification = client.verify_audit().await.context("verify the archive")?;
-        let archive = Findings {
+        let archive = Validation {
             checked: verification.blocks as usize,
             violations: verification.faults.len(),
             messages: verification.faults,
         };
         if archive.violations > 0 {
-            return Ok(AuditFindings { archive, ..AuditFindings::default() });
+            return Ok(AuditValidation { archive, ..AuditValidation::default() });
         }
         let checks = async |(tenant, ..): TenantSpec| records(&client.clone().for_tenant(tenant)?, "checks").await;
-        Ok(AuditFindings {
+        Ok(AuditValidation {
             strict: ledger::verify_checks(&self.strict, self.stopped_at, &checks(STRICT).await?, &[]),
             best_effort: ledger::verify_checks(
                 &self.best_effort,
@@ -156,11 +156,11 @@ impl AuditHistory {
     }
 }
 
-// === impl AuditFindings ===
+// === impl AuditValidation ===
 
-impl AuditFindings {
+impl AuditValidation {
     /// Returns each guarantee's description and findings.
-    pub fn guarantees(&self) -> [(&'static str, &Findings); 4] {
+    pub fn guarantees(&self) -> [(&'static str, &Validation); 4] {
         [
             ("every strict check is recorded", &self.strict),
             ("other checks are recorded or in a reported gap", &self.best_effort),

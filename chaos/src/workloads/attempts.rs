@@ -11,7 +11,7 @@ use dnc_tests::cluster::RouterEndpoint;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::{AREAS, Findings, POLL_INTERVAL};
+use super::{AREAS, POLL_INTERVAL, Validation};
 
 const TENANT: &str = "limited";
 const CLIENTS: usize = 64;
@@ -43,20 +43,20 @@ impl AttemptWorkload {
         Ok(Self { stop, clients })
     }
 
-    pub async fn finish(self) -> Result<Findings> {
+    pub async fn finish(self) -> Result<Validation> {
         self.stop.cancel();
-        let (mut calls, mut findings) = (BTreeMap::<_, u32>::new(), Findings::default());
+        let (mut calls, mut validation) = (BTreeMap::<_, u32>::new(), Validation::default());
         for number in self.clients.join_all().await.into_iter().flatten() {
             *calls.entry(number).or_default() += 1;
         }
         ensure!(calls.values().any(|count| *count >= LIMIT), "no number reached its limit");
         for count in calls.into_values() {
-            findings.record(
+            validation.record(
                 1,
                 if count <= LIMIT { Ok(()) } else { Err(anyhow!("a number had {count} live reservations")) },
             );
         }
-        Ok(findings)
+        Ok(validation)
     }
 }
 

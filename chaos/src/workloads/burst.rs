@@ -11,7 +11,7 @@ use dnc_tests::grpc::RouterClient;
 use tokio::task::JoinSet;
 
 use super::monitor::{FalseClearMonitor, Watchlist};
-use super::{AREAS, Findings};
+use super::{AREAS, Validation};
 
 const WRITERS: usize = 24;
 
@@ -47,7 +47,7 @@ impl BurstWorkload {
     }
 
     /// Stops the workload and returns its findings.
-    pub async fn finish(mut self) -> Result<Findings> {
+    pub async fn finish(mut self) -> Result<Validation> {
         self.writers.shutdown().await;
         self.monitor.finish().await
     }

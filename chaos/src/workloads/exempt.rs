@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::monitor::{FalseClearMonitor, Watchlist};
-use super::{Findings, OPERATION_TIMEOUT, POLL_INTERVAL};
+use super::{OPERATION_TIMEOUT, POLL_INTERVAL, Validation};
 
 /// A tenant that only this workload uses.
 const TENANT: &str = "exempting";
@@ -61,7 +61,7 @@ impl ExemptionWorkload {
     }
 
     /// Waits until every exemption is revoked, and returns the findings.
-    pub async fn finish(self) -> Result<Findings> {
+    pub async fn finish(self) -> Result<Validation> {
         self.stop.cancel();
         for task in self.tasks {
             // If the cluster no longer responds, still report the findings so far.

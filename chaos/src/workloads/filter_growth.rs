@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::{AREAS, Findings, OPERATION_TIMEOUT, SharedFindings};
+use super::{AREAS, OPERATION_TIMEOUT, SharedValidation, Validation};
 
 /// How many blocks of 10,000 numbers are suppressed: over twice the capacity of the smallest filter.
 const BLOCKS: usize = 4;
@@ -26,7 +26,7 @@ const MAX_CONCURRENT_REQUESTS: usize = 8;
 /// Verifies that a growing Bloom filter misses no opt-out.
 #[derive(Default)]
 pub struct FilterGrowthWorkload {
-    findings: SharedFindings,
+    validation: SharedValidation,
 }
 
 // === impl FilterGrowthWorkload ===
@@ -62,15 +62,15 @@ impl FilterGrowthWorkload {
                     let violation = || {
                         anyhow::anyhow!("the router at {endpoint} returned CLEAR for {number}, which was suppressed")
                     };
-                    self.findings.record(1, if cleared { Err(violation()) } else { Ok(()) });
+                    self.validation.record(1, if cleared { Err(violation()) } else { Ok(()) });
                 }
             }
         }
         Ok(())
     }
 
-    pub fn finish(self) -> Findings {
-        self.findings.snapshot()
+    pub fn finish(self) -> Validation {
+        self.validation.snapshot()
     }
 }
 

@@ -17,7 +17,7 @@ use dnc_tests::wait::until;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use super::{Findings, SharedFindings};
+use super::{SharedValidation, Validation};
 use crate::plan::FloodConfig;
 use crate::print_line;
 
@@ -45,7 +45,7 @@ pub struct FloodWorkload {
     /// The start time and configuration of the running flood.
     current: Option<(Instant, FloodConfig)>,
     goodput: Goodput,
-    findings: SharedFindings,
+    validation: SharedValidation,
 }
 
 /// The rate of successful requests under overload, relative to the baseline.
@@ -123,20 +123,20 @@ impl FloodWorkload {
             format!("{throughput:.0} batches of {BATCH_SIZE} per second, {throttled} throttled, {failed} failed");
         ensure!(load_factor == 1 || throttled > 0, "no request was throttled: {summary}");
         self.goodput.record(load_factor, throughput);
-        self.findings
+        self.validation
             .record(1, if failed == 0 { Ok(()) } else { Err(anyhow!("at {load_factor}x capacity: {summary}")) });
         Ok(summary)
     }
 
     /// Validates the median goodput, and returns all findings.
-    pub fn finish(self) -> Findings {
+    pub fn finish(self) -> Validation {
         if let Some(median) = self.goodput.median() {
             let summary = format!("goodput under overload was {:.0}% of the baseline", median * 100.0);
             print_line(&format!("  {summary}"));
             let too_low = || anyhow!("{summary}; per flood: {:.2?}", self.goodput.ratios);
-            self.findings.record(1, if median >= GOODPUT_MIN { Ok(()) } else { Err(too_low()) });
+            self.validation.record(1, if median >= GOODPUT_MIN { Ok(()) } else { Err(too_low()) });
         }
-        self.findings.snapshot()
+        self.validation.snapshot()
     }
 }
 

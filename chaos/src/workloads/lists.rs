@@ -15,7 +15,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::{Findings, OPERATION_TIMEOUT, POLL_INTERVAL, SharedFindings};
+use super::{OPERATION_TIMEOUT, POLL_INTERVAL, SharedValidation, Validation};
 
 /// The registry that the versions are imported into.
 const REGISTRY: &str = "chaos-list";
@@ -40,7 +40,7 @@ pub struct ListWorkload {
     /// The index of the version that is active or being imported.
     version: usize,
     import_task: Option<JoinHandle<Result<()>>>,
-    findings: SharedFindings,
+    validation: SharedValidation,
     stop: CancellationToken,
     checkers: Vec<JoinHandle<()>>,
 }
@@ -62,17 +62,25 @@ impl ListWorkload {
             .import(forced_import_header(REGISTRY), &version_files(&tracker, 0))
             .await
             .context("load the first version")?;
-        let (findings, stop) = (SharedFindings::default(), CancellationToken::new());
+        let (validation, stop) = (SharedValidation::default(), CancellationToken::new());
         let checkers = routers.iter().zip(1u64..).map(|(router, seed)| {
-            let (router, tracker, findings, stop) =
-                (router.clone(), Arc::clone(&tracker), findings.clone(), stop.clone());
+            let (router, tracker, validation, stop) =
+                (router.clone(), Arc::clone(&tracker), validation.clone(), stop.clone());
             tokio::spawn(async move {
-                let result = stop.run_until_cancelled(check_loop(router, &tracker, &findings, seed)).await;
+                let result = stop.run_until_cancelled(check_loop(router, &tracker, &validation, seed)).await;
                 debug_assert!(result.is_none(), "the check loop should never return");
             })
         });
         let checkers = checkers.collect();
-        Ok(ListWorkload { routers: routers.to_vec(), tracker, version: 0, import_task: None, findings, stop, checkers })
+        Ok(ListWorkload {
+            routers: routers.to_vec(),
+            tracker,
+            version: 0,
+            import_task: None,
+            validation,
+            stop,
+            checkers,
+        })
     }
 
     /// Whether every prepared version has been imported.
@@ -122,7 +130,7 @@ impl ListWorkload {
     }
 
     /// Stops the workload, after a final check of every number that was ever on the list.
-    pub async fn finish(self) -> Result<Findings> {
+    pub async fn finish(self) -> Result<Validation> {
         self.stop.cancel();
         for checker in self.checkers {
             checker.await.context("a task panicked")?;
@@ -137,10 +145,10 @@ impl ListWorkload {
             for numbers in all.chunks(BATCH_SIZE * 10) {
                 let min_version = self.tracker.acknowledged();
                 let verdicts = check_batch(&router, numbers).await?;
-                self.findings.record(1, self.tracker.verify(min_version, verdicts).context("at the end"));
+                self.validation.record(1, self.tracker.verify(min_version, verdicts).context("at the end"));
             }
         }
-        Ok(self.findings.snapshot())
+        Ok(self.validation.snapshot())
     }
 }
 
@@ -155,7 +163,7 @@ fn without_reserved(mut contents: ListContents) -> ListContents {
 }
 
 /// Sends bulk checks to one router forever. Many of the numbers are in one version but not in another.
-async fn check_loop(router: RouterEndpoint, tracker: &VersionTracker, findings: &SharedFindings, seed: u64) {
+async fn check_loop(router: RouterEndpoint, tracker: &VersionTracker, validation: &SharedValidation, seed: u64) {
     for round in 0u64.. {
         // This sleep paces the workload. It does not wait for a condition.
         sleep(POLL_INTERVAL).await;
@@ -169,7 +177,7 @@ async fn check_loop(router: RouterEndpoint, tracker: &VersionTracker, findings: 
         if verdicts.iter().any(|(_, verdict)| *verdict == Verdict::Unknown(Cause::Unavailable)) {
             continue;
         }
-        findings.record(1, tracker.verify(min_version, verdicts));
+        validation.record(1, tracker.verify(min_version, verdicts));
     }
 }
 

@@ -2,7 +2,7 @@
 //! floods.
 //!
 //! The workloads continuously query both routers to verify that acknowledged changes are in effect, and record
-//! violations in [`Findings`].
+//! violations in [`Validation`].
 
 mod attempts;
 mod burst;
@@ -48,7 +48,7 @@ const MAX_MESSAGES: usize = 20;
 
 /// The results of validating a set of responses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Findings {
+pub struct Validation {
     /// The number of validated responses.
     pub checked: usize,
     /// The number of incorrect responses.
@@ -59,7 +59,7 @@ pub struct Findings {
 
 /// Findings that several tasks add to.
 #[derive(Clone, Debug, Default)]
-struct SharedFindings(Arc<Mutex<Findings>>);
+struct SharedValidation(Arc<Mutex<Validation>>);
 
 /// The workloads of one run. Each starts on first use.
 #[derive(Default)]
@@ -74,9 +74,9 @@ pub struct Workloads {
     retries: Option<RetryWorkload>,
 }
 
-// === impl Findings ===
+// === impl Validation ===
 
-impl Findings {
+impl Validation {
     /// Counts `checked` validations, and one violation if `result` is an error.
     pub fn record(&mut self, checked: usize, result: Result<()>) {
         self.checked += checked;
@@ -89,14 +89,14 @@ impl Findings {
     }
 }
 
-// === impl SharedFindings ===
+// === impl SharedValidation ===
 
-impl SharedFindings {
+impl SharedValidation {
     fn record(&self, checked: usize, result: Result<()>) {
         self.0.lock().expect("the lock should not be poisoned").record(checked, result);
     }
 
-    fn snapshot(&self) -> Findings {
+    fn snapshot(&self) -> Validation {
         self.0.lock().expect("the lock should not be poisoned").clone()
     }
 }
@@ -183,8 +183,8 @@ impl Workloads {
     }
 
     /// Stops all workloads. Returns their combined findings, or `None` if none was started.
-    pub async fn finish(self) -> Result<Option<Findings>> {
-        let mut combined: Option<Findings> = None;
+    pub async fn finish(self) -> Result<Option<Validation>> {
+        let mut combined: Option<Validation> = None;
         let all = [
             self.flood.map(FloodWorkload::finish),
             self.filter_growth.map(FilterGrowthWorkload::finish),
@@ -213,11 +213,11 @@ impl Workloads {
                 None => None,
             },
         ];
-        for findings in all.into_iter().flatten() {
+        for validation in all.into_iter().flatten() {
             let sum = combined.get_or_insert_default();
-            sum.checked += findings.checked;
-            sum.violations += findings.violations;
-            sum.messages.extend(findings.messages);
+            sum.checked += validation.checked;
+            sum.violations += validation.violations;
+            sum.messages.extend(validation.messages);
         }
         Ok(combined)
     }

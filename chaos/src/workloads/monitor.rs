@@ -14,7 +14,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::{Findings, SharedFindings};
+use super::{SharedValidation, Validation};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -33,7 +33,7 @@ pub struct FalseClearMonitor {
     tenant: &'static str,
     routers: Vec<RouterEndpoint>,
     watched: Arc<Mutex<WatchedNumbers>>,
-    findings: SharedFindings,
+    validation: SharedValidation,
     stop: CancellationToken,
     pollers: Vec<JoinHandle<()>>,
 }
@@ -54,18 +54,18 @@ type WatchEntry = (PhoneNumber, u64);
 impl FalseClearMonitor {
     /// Starts polling every router as `tenant`.
     pub fn start(routers: &[RouterEndpoint], tenant: &'static str) -> FalseClearMonitor {
-        let (watched, findings, stop) =
-            (Arc::<Mutex<WatchedNumbers>>::default(), SharedFindings::default(), CancellationToken::new());
+        let (watched, validation, stop) =
+            (Arc::<Mutex<WatchedNumbers>>::default(), SharedValidation::default(), CancellationToken::new());
         let pollers = routers.iter().map(|endpoint| {
-            let (endpoint, watched, findings, stop) =
-                (endpoint.clone(), Arc::clone(&watched), findings.clone(), stop.clone());
+            let (endpoint, watched, validation, stop) =
+                (endpoint.clone(), Arc::clone(&watched), validation.clone(), stop.clone());
             tokio::spawn(async move {
-                let result = stop.run_until_cancelled(poll_router(endpoint, tenant, &watched, &findings)).await;
+                let result = stop.run_until_cancelled(poll_router(endpoint, tenant, &watched, &validation)).await;
                 debug_assert!(result.is_none(), "the poll loop should never return");
             })
         });
         let pollers = pollers.collect();
-        FalseClearMonitor { tenant, routers: routers.to_vec(), watched, findings, stop, pollers }
+        FalseClearMonitor { tenant, routers: routers.to_vec(), watched, validation, stop, pollers }
     }
 
     /// Returns a handle for changing the watched numbers.
@@ -74,7 +74,7 @@ impl FalseClearMonitor {
     }
 
     /// Stops polling, checks every number once more on the routers that respond, and returns the findings.
-    pub async fn finish(self) -> Result<Findings> {
+    pub async fn finish(self) -> Result<Validation> {
         self.stop.cancel();
         for poller in self.pollers {
             poller.await.context("a task panicked")?;
@@ -84,10 +84,10 @@ impl FalseClearMonitor {
         for endpoint in &self.routers {
             let Ok(Ok(router)) = timeout(RESPONSE_TIMEOUT, endpoint.connect()).await else { continue };
             for numbers in all.chunks(SWEEP_BATCH_SIZE) {
-                let _ = check_batch(&router, endpoint, self.tenant, numbers, &self.watched, &self.findings).await;
+                let _ = check_batch(&router, endpoint, self.tenant, numbers, &self.watched, &self.validation).await;
             }
         }
-        Ok(self.findings.snapshot())
+        Ok(self.validation.snapshot())
     }
 }
 
@@ -143,7 +143,7 @@ async fn poll_router(
     endpoint: RouterEndpoint,
     tenant: &str,
     watched: &Mutex<WatchedNumbers>,
-    findings: &SharedFindings,
+    validation: &SharedValidation,
 ) {
     let mut connected: Option<RouterClient> = None;
     for round in 0.. {
@@ -161,7 +161,7 @@ async fn poll_router(
             },
         };
         // Ignore errors, because the base workload counts failed checks.
-        if check_batch(&router, &endpoint, tenant, &numbers, watched, findings).await.is_ok() {
+        if check_batch(&router, &endpoint, tenant, &numbers, watched, validation).await.is_ok() {
             connected = Some(router);
         }
     }
@@ -174,7 +174,7 @@ async fn check_batch(
     tenant: &str,
     entries: &[WatchEntry],
     watched: &Mutex<WatchedNumbers>,
-    findings: &SharedFindings,
+    validation: &SharedValidation,
 ) -> Result<()> {
     let texts: Vec<String> = entries.iter().map(|(number, _)| number.to_string()).collect();
     let response = timeout(RESPONSE_TIMEOUT, router.bulk_check_for(tenant, &texts)).await.context("no response")??;
@@ -185,9 +185,9 @@ async fn check_batch(
     for (((number, _), still_watched), result) in entries.iter().zip(still_watched).zip(&response.results) {
         match verdict(result) {
             Ok(Verdict::Clear) if still_watched => {
-                findings.record(1, Err(anyhow!("the router at {endpoint} returned a false CLEAR for {number}")));
+                validation.record(1, Err(anyhow!("the router at {endpoint} returned a false CLEAR for {number}")));
             }
-            Ok(Verdict::Listed) if still_watched => findings.record(1, Ok(())),
+            Ok(Verdict::Listed) if still_watched => validation.record(1, Ok(())),
             _ => {}
         }
     }

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
 use super::monitor::FalseClearMonitor;
-use super::{AREAS, Findings, OPERATION_TIMEOUT, POLL_INTERVAL};
+use super::{AREAS, OPERATION_TIMEOUT, POLL_INTERVAL, Validation};
 
 /// Numbers per round, each in a different area code.
 const NUMBERS: usize = 32;
@@ -89,7 +89,7 @@ impl RetryWorkload {
     }
 
     /// Stops the workload and returns its findings.
-    pub async fn finish(self) -> Result<Findings> {
+    pub async fn finish(self) -> Result<Validation> {
         self.monitor.finish().await
     }
 }

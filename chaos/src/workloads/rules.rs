@@ -10,7 +10,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::monitor::{FalseClearMonitor, Watchlist};
-use super::{AREAS, Findings, OPERATION_TIMEOUT, POLL_INTERVAL};
+use super::{AREAS, OPERATION_TIMEOUT, POLL_INTERVAL, Validation};
 
 /// The exchange that the rules block, each in a different area code. The base workload does not use it.
 const EXCHANGE: &str = "777";
@@ -53,7 +53,7 @@ impl RuleWorkload {
     }
 
     /// Stops the workload and returns its findings.
-    pub async fn finish(self) -> Result<Findings> {
+    pub async fn finish(self) -> Result<Validation> {
         self.monitor.finish().await
     }
 }

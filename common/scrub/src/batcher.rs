@@ -1,5 +1,4 @@
 //! Collects rows into batches, checks a few batches concurrently, and writes the rows in their original order.
-//! A *finding* is the outcome for one phone number in a row.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -15,7 +14,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::addresses::{LeadAddresses, PositionsByState, states_to_check};
 use crate::checker::{BatchOutcomes, CheckError, CheckReason, Checker, RetryingChecker};
-use crate::decision::{PhoneFinding, ScrubOutcome};
+use crate::decision::{PhoneResult, ScrubOutcome};
 use crate::format::cells;
 use crate::receipt::Tally;
 use crate::sorter::{CheckedRow, Sorter};
@@ -107,30 +106,30 @@ impl<'a> RowBatcher<'a> {
             Vec::from_iter(batch.phones.iter().filter_map(|phone| phone.number.err().map(ScrubOutcome::from_error)));
         let (mut invalid_cells, mut index) = (invalid_cells.iter(), outcomes.index.iter());
         let mut hours_index = outcomes.hours_index.iter();
-        let finding = |phone: &LeadPhone| {
+        let result = |phone: &LeadPhone| {
             let outcome = match phone.number {
                 Ok(_) => index.next().map(|index| &outcomes.distinct[*index]),
                 Err(_) => invalid_cells.next(),
             };
             let hours = phone.number.ok().and_then(|_| outcomes.hours.get((*hours_index.next()?)?));
-            PhoneFinding {
+            PhoneResult {
                 column: phone.column,
                 number: phone.number.ok(),
                 outcome: outcome.expect("every phone cell has an outcome"),
                 hours,
             }
         };
-        let findings: Vec<PhoneFinding<'_>> = batch.phones.iter().map(finding).collect();
+        let results: Vec<PhoneResult<'_>> = batch.phones.iter().map(result).collect();
         self.sorter.tally.add_batch(outcomes);
         for row in &batch.rows {
-            let (error, findings) = if row.has_unreadable_address && outcomes.may_enforce_policy {
+            let (error, results) = if row.has_unreadable_address && outcomes.may_enforce_policy {
                 (Some(LineError::UnreadableAddress), &[][..])
             } else {
                 self.sorter.tally.unreadable_addresses += u64::from(row.has_unreadable_address);
-                (row.error, &findings[row.phones.clone()])
+                (row.error, &results[row.phones.clone()])
             };
             let text = &batch.text[row.text.clone()];
-            self.sorter.write_row(&CheckedRow { line: row.line, text, error, findings })?;
+            self.sorter.write_row(&CheckedRow { line: row.line, text, error, results })?;
         }
         Ok(())
     }

@@ -1,5 +1,4 @@
 //! Decides from the outcomes of a row's numbers whether the row may be called. No I/O.
-//! A *finding* is the outcome for one phone number in a row.
 
 use dnc_core::number::PhoneNumber;
 use dnc_diagnostic::Diagnostic;
@@ -33,7 +32,7 @@ pub struct ScrubOutcome {
 
 /// The outcome for one number of a row, or for a phone cell that is not a valid number.
 #[derive(Clone, Copy)]
-pub struct PhoneFinding<'a> {
+pub struct PhoneResult<'a> {
     pub column: usize,
     pub number: Option<PhoneNumber>,
     pub outcome: &'a ScrubOutcome,
@@ -52,10 +51,10 @@ pub enum RowDecision {
     Blocked,
 }
 
-pub fn decide(findings: &[PhoneFinding<'_>], mode: ScrubMode) -> RowDecision {
-    if worst(findings).is_some_and(PhoneFinding::is_clear) {
+pub fn decide(results: &[PhoneResult<'_>], mode: ScrubMode) -> RowDecision {
+    if worst(results).is_some_and(PhoneResult::is_clear) {
         RowDecision::Clean
-    } else if mode == ScrubMode::BlankBlocked && findings.iter().any(|finding| !is_blocked(findings, finding.column)) {
+    } else if mode == ScrubMode::BlankBlocked && results.iter().any(|result| !is_blocked(results, result.column)) {
         RowDecision::Blanked
     } else {
         RowDecision::Blocked
@@ -63,14 +62,14 @@ pub fn decide(findings: &[PhoneFinding<'_>], mode: ScrubMode) -> RowDecision {
 }
 
 /// Whether a cell has anything that is not a CLEAR number.
-pub fn is_blocked(findings: &[PhoneFinding<'_>], column: usize) -> bool {
-    findings.iter().any(|finding| finding.column == column && !finding.is_clear())
+pub fn is_blocked(results: &[PhoneResult<'_>], column: usize) -> bool {
+    results.iter().any(|result| result.column == column && !result.is_clear())
 }
 
 /// The distinct policy warnings of the numbers that may be called.
-pub fn warnings<'a>(findings: &[PhoneFinding<'a>]) -> impl Iterator<Item = &'a Diagnostic> {
-    let callable = findings.iter().filter(|finding| !is_blocked(findings, finding.column));
-    let all = callable.flat_map(|finding| &finding.outcome.result.warnings);
+pub fn warnings<'a>(results: &[PhoneResult<'a>]) -> impl Iterator<Item = &'a Diagnostic> {
+    let callable = results.iter().filter(|result| !is_blocked(results, result.column));
+    let all = callable.flat_map(|result| &result.outcome.result.warnings);
     let is_first = {
         let all = all.clone();
         move |(index, warning): &(usize, &Diagnostic)| !all.clone().take(*index).any(|other| other == *warning)
@@ -78,15 +77,15 @@ pub fn warnings<'a>(findings: &[PhoneFinding<'a>]) -> impl Iterator<Item = &'a D
     all.enumerate().filter(is_first).map(|(_, warning)| warning)
 }
 
-/// The first of the findings with the most severe verdict.
-pub fn worst<'a, 'b: 'a>(findings: impl IntoIterator<Item = &'a PhoneFinding<'b>>) -> Option<PhoneFinding<'b>> {
-    let worse = |current: PhoneFinding<'b>, candidate: PhoneFinding<'b>| {
+/// The first of the results with the most severe verdict.
+pub fn worst<'a, 'b: 'a>(results: impl IntoIterator<Item = &'a PhoneResult<'b>>) -> Option<PhoneResult<'b>> {
+    let worse = |current: PhoneResult<'b>, candidate: PhoneResult<'b>| {
         if candidate.outcome.verdict > current.outcome.verdict { candidate } else { current }
     };
-    findings.into_iter().copied().reduce(worse)
+    results.into_iter().copied().reduce(worse)
 }
 
-impl PhoneFinding<'_> {
+impl PhoneResult<'_> {
     pub fn is_clear(self) -> bool {
         self.outcome.verdict == ScrubVerdict::Clear
     }

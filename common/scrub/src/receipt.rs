@@ -12,7 +12,7 @@ use serde::Serialize;
 use sha2::{Digest, Sha256};
 
 use crate::checker::BatchOutcomes;
-use crate::decision::{PhoneFinding, RowDecision, ScrubOutcome, ScrubVerdict, is_blocked, warnings};
+use crate::decision::{PhoneResult, RowDecision, ScrubOutcome, ScrubVerdict, is_blocked, warnings};
 use crate::{Scrub, ScrubMode};
 
 /// Printed on every receipt: the limits of `valid_until`.
@@ -231,23 +231,23 @@ impl Tally {
     }
 
     /// Counts a row. `outcome` is the worst among its numbers.
-    pub fn add_row(&mut self, decision: RowDecision, outcome: &ScrubOutcome, findings: &[PhoneFinding<'_>]) {
+    pub fn add_row(&mut self, decision: RowDecision, outcome: &ScrubOutcome, phones: &[PhoneResult<'_>]) {
         self.rows.total += 1;
-        let uncovered = findings.iter().filter(|finding| finding.outcome.result.verdict() == PackedVerdict::NotCovered);
-        for number in uncovered.filter_map(|finding| finding.number) {
+        let uncovered = phones.iter().filter(|phone| phone.outcome.result.verdict() == PackedVerdict::NotCovered);
+        for number in uncovered.filter_map(|phone| phone.number) {
             *self.uncovered_areas.entry(number.area()).or_default() += 1;
         }
         if decision != RowDecision::Blocked {
             self.rows.clean += 1;
-            self.add_warnings(findings);
-            for finding in findings {
-                if is_blocked(findings, finding.column) {
+            self.add_warnings(phones);
+            for phone in phones {
+                if is_blocked(phones, phone.column) {
                     self.numbers_blanked += 1;
-                } else if let Some(expiry) = finding.outcome.result.valid_until
+                } else if let Some(expiry) = phone.outcome.result.valid_until
                     && self.valid_until.is_none_or(|earliest| expiry.seconds < earliest)
                 {
                     self.valid_until = Some(expiry.seconds);
-                    self.valid_until_reason = crate::explain::expiration(&finding.outcome.result);
+                    self.valid_until_reason = crate::explain::expiration(&phone.outcome.result);
                 }
             }
             return;
@@ -266,9 +266,9 @@ impl Tally {
         outcome.lists.iter().for_each(|list| increment(&mut self.blocked_by_list, list));
     }
 
-    fn add_warnings(&mut self, findings: &[PhoneFinding<'_>]) {
+    fn add_warnings(&mut self, phones: &[PhoneResult<'_>]) {
         let mut is_warned = false;
-        for finding in warnings(findings) {
+        for finding in warnings(phones) {
             is_warned |= finding.code != "state_list_waived";
             match self.warnings.iter().position(|known| known.finding.message == finding.message) {
                 Some(index) => self.warnings[index].rows += 1,

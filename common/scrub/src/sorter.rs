@@ -1,12 +1,11 @@
 //! Writes each checked row to the file where it belongs, with the added columns.
-//! A *finding* is the outcome for one phone number in a row.
 
 use std::path::Path;
 
 use dnc_files::{LeadTable, LineError, text_of};
 use tempfile::NamedTempFile;
 
-use crate::decision::{PhoneFinding, RowDecision, ScrubOutcome, ScrubVerdict, decide, is_blocked, warnings, worst};
+use crate::decision::{PhoneResult, RowDecision, ScrubOutcome, ScrubVerdict, decide, is_blocked, warnings, worst};
 use crate::format::{self, CellEdit, RowFormatter};
 use crate::output::OutputFile;
 use crate::receipt::Tally;
@@ -27,9 +26,9 @@ const MAX_COLUMN_NAME_BYTES: usize = 255;
 pub struct CheckedRow<'a> {
     pub line: u64,
     pub text: &'a [u8],
-    /// Why the row is malformed. If set, there are no findings.
+    /// Why the row is malformed. If set, there are no results.
     pub error: Option<LineError>,
-    pub findings: &'a [PhoneFinding<'a>],
+    pub results: &'a [PhoneResult<'a>],
 }
 
 /// Distributes rows among the result files of a scrub.
@@ -138,23 +137,23 @@ impl<'a> Sorter<'a> {
     }
 
     pub fn write_row(&mut self, row: &CheckedRow<'_>) -> Result<(), Error> {
-        let CheckedRow { text, findings, .. } = *row;
+        let CheckedRow { text, results, .. } = *row;
         let is_annotated = self.scrub.mode == ScrubMode::Annotate;
         // An empty line is a row only in a table of one column.
         if text.is_empty() && self.column_names.len() > 1 {
             return Ok(if is_annotated { self.outputs[0].write_row(b"") } else { Ok(()) }?);
         }
-        let (decision, cause) = (decide(findings, self.scrub.mode), worst(findings));
+        let (decision, cause) = (decide(results, self.scrub.mode), worst(results));
         let unchecked = match row.error {
             _ if cause.is_some() => None,
             Some(error) => Some(ScrubOutcome::from_error(error)),
             None => Some(ScrubOutcome::without_check(ScrubVerdict::NoNumber, String::new())),
         };
         let outcome = cause
-            .map(|finding| finding.outcome)
+            .map(|result| result.outcome)
             .or(unchecked.as_ref())
-            .expect("a row has either a finding or an unchecked outcome");
-        self.tally.add_row(decision, outcome, findings);
+            .expect("a row has either a result or an unchecked outcome");
+        self.tally.add_row(decision, outcome, results);
 
         let is_clean_file = !is_annotated && decision != RowDecision::Blocked;
         let is_unsplit = matches!(row.error, Some(LineError::OpenQuote | LineError::CarriageReturn));
@@ -163,8 +162,8 @@ impl<'a> Sorter<'a> {
         } else {
             self.formatter.copy(text, !is_clean_file || self.scrub.with_hours || self.scrub.with_warnings, |column| {
                 match decision {
-                    RowDecision::Blanked if is_blocked(findings, column) => CellEdit::Empty,
-                    _ if findings.iter().any(|finding| finding.column == column && finding.number.is_some()) => {
+                    RowDecision::Blanked if is_blocked(results, column) => CellEdit::Empty,
+                    _ if results.iter().any(|result| result.column == column && result.number.is_some()) => {
                         CellEdit::Keep
                     }
                     _ => CellEdit::Escape,
@@ -175,19 +174,19 @@ impl<'a> Sorter<'a> {
             self.add_verdict(Some(outcome));
             if is_annotated {
                 for index in 0..self.phone_columns.len() {
-                    let column_findings = findings.iter().filter(|finding| finding.column == self.phone_columns[index]);
+                    let column_results = results.iter().filter(|result| result.column == self.phone_columns[index]);
                     self.add_verdict(
-                        worst(column_findings).map(|finding| finding.outcome).or(row.error.and(Some(outcome))),
+                        worst(column_results).map(|result| result.outcome).or(row.error.and(Some(outcome))),
                     );
                 }
             } else {
                 self.formatter.add_cell(
                     cause
-                        .and_then(|finding| finding.number)
+                        .and_then(|result| result.number)
                         .map_or(String::new(), |number| number.to_string())
                         .as_bytes(),
                 );
-                self.formatter.add_cell(cause.map_or(b"", |finding| shortened(&self.column_names[finding.column])));
+                self.formatter.add_cell(cause.map_or(b"", |result| shortened(&self.column_names[result.column])));
                 self.formatter.add_cell(row.line.to_string().as_bytes());
                 self.formatter.add_cell(outcome.lists.join(" / ").as_bytes());
             }
@@ -195,11 +194,11 @@ impl<'a> Sorter<'a> {
         if self.scrub.with_hours && (is_annotated || is_clean_file) {
             for column in &self.phone_columns {
                 // A cell can have several numbers.
-                let is_kept = !is_clean_file || !is_blocked(findings, *column);
-                let hours = findings
+                let is_kept = !is_clean_file || !is_blocked(results, *column);
+                let hours = results
                     .iter()
-                    .filter(|finding| is_kept && finding.column == *column)
-                    .filter_map(|finding| finding.hours);
+                    .filter(|result| is_kept && result.column == *column)
+                    .filter_map(|result| result.hours);
                 for part in 0..HOURS_COLUMNS.len() {
                     self.formatter.add_cell(
                         Vec::from_iter(hours.clone().map(|values| values[part].as_str())).join(" / ").as_bytes(),
@@ -208,7 +207,7 @@ impl<'a> Sorter<'a> {
             }
         }
         if self.scrub.with_warnings && (is_annotated || is_clean_file) {
-            let codes = dnc_diagnostic::distinct(warnings(findings).map(|warning| warning.code.as_str()));
+            let codes = dnc_diagnostic::distinct(warnings(results).map(|warning| warning.code.as_str()));
             self.formatter.add_cell(codes.join(" ").as_bytes());
         }
         self.write_to(usize::from(!is_annotated && !is_clean_file))

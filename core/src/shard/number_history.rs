@@ -7,7 +7,7 @@ use crate::base::ids::{RegistryId, TenantId, VersionId};
 use crate::number::PhoneNumber;
 use crate::optouts::exemption::Exemption;
 use crate::optouts::suppression::{Removal, Suppression};
-use crate::verdict::{Findings, OptOutFinding};
+use crate::verdict::{Matches, OptOutMatch};
 
 const HOUR_MS: u64 = 3_600_000;
 
@@ -55,12 +55,12 @@ pub fn request_effective_ms(requested_ms: u64) -> u64 {
 
 impl NumberHistory {
     /// Returns what a check at `at_ms` would have found with the `active` list versions.
-    pub fn findings(&self, at_ms: u64, active: impl Iterator<Item = (RegistryId, VersionId)>) -> Findings {
+    pub fn matches(&self, at_ms: u64, active: impl Iterator<Item = (RegistryId, VersionId)>) -> Matches {
         let exemptions = self
             .exemptions
             .iter()
             .filter(|(exemption, removal)| exemption.granted_ms <= at_ms && is_not_removed_at(removal, at_ms));
-        Findings {
+        Matches {
             lists: active.filter(|(_, version)| self.listed.contains(version)).map(|(registry, _)| registry).collect(),
             opt_outs: self.opt_outs_at(at_ms, |opt_out| opt_out.added_ms <= at_ms),
             exemptions: exemptions.map(|(exemption, _)| exemption.clone()).collect(),
@@ -68,7 +68,7 @@ impl NumberHistory {
     }
 
     /// Returns the opt-outs that had been requested by `at_ms` but were entered later, and not undone.
-    pub fn pending_opt_outs(&self, at_ms: u64) -> Vec<OptOutFinding> {
+    pub fn pending_opt_outs(&self, at_ms: u64) -> Vec<OptOutMatch> {
         let was_requested =
             |opt_out: &Suppression| opt_out.requested_ms.is_some_and(|ms| request_effective_ms(ms) <= at_ms);
         let is_undone = |id| {
@@ -87,13 +87,13 @@ impl NumberHistory {
         opt_outs.chain(exemptions).map(last).max().unwrap_or(0)
     }
 
-    fn opt_outs_at(&self, at_ms: u64, has_started: impl Fn(&Suppression) -> bool) -> Vec<OptOutFinding> {
+    fn opt_outs_at(&self, at_ms: u64, has_started: impl Fn(&Suppression) -> bool) -> Vec<OptOutMatch> {
         let active = self.opt_outs.iter().filter(|(_, opt_out, removal)| {
             has_started(opt_out)
                 && is_not_removed_at(removal, at_ms)
                 && opt_out.expires_ms.is_none_or(|end| at_ms < end)
         });
-        active.map(|(registry, opt_out, _)| OptOutFinding::new(*registry, opt_out)).collect()
+        active.map(|(registry, opt_out, _)| OptOutMatch::new(*registry, opt_out)).collect()
     }
 }
 

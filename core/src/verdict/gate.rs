@@ -5,7 +5,7 @@ use crate::base::ids::RegistryId;
 use crate::catalog::rollout::can_roll_out;
 use crate::catalog::view::View;
 use crate::number::PhoneNumber;
-use crate::verdict::{CallScope, CheckTime, Evaluation, Findings, Verdict, evaluate};
+use crate::verdict::{CallScope, CheckTime, Evaluation, Matches, Verdict, evaluate};
 
 /// The gate's decision on a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,7 +38,7 @@ pub fn decide_call(
     let listings = evaluation.evidence.iter().filter(|evidence| evidence.listed && !evidence.overridden);
     let registries: Option<Vec<RegistryId>> = listings.map(|evidence| unenforced_id(&evidence.registry)).collect();
     // A LISTED verdict can mask a missing or expired list, so evaluate again without the listings.
-    let is_clear_otherwise = || evaluate(number, &Findings::default(), view, scope, now).verdict == Verdict::Clear;
+    let is_clear_otherwise = || evaluate(number, &Matches::default(), view, scope, now).verdict == Verdict::Clear;
     match registries {
         Some(registries) if !registries.is_empty() && is_clear_otherwise() => GateOutcome::AllowedByRollout(registries),
         _ => GateOutcome::Denied,

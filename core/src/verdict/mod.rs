@@ -156,18 +156,18 @@ pub struct CheckTime {
 
 /// The replicas' lookup results for one number.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Findings {
+pub struct Matches {
     /// The imported lists whose active version contains the number.
     pub lists: Vec<RegistryId>,
     /// The number's opt-outs, for all tenants.
-    pub opt_outs: Vec<OptOutFinding>,
+    pub opt_outs: Vec<OptOutMatch>,
     /// The exemptions, for all tenants, that appear in every replica response that was used.
     pub exemptions: Vec<Exemption>,
 }
 
 /// The fields of a suppression that are needed to evaluate a check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OptOutFinding {
+pub struct OptOutMatch {
     /// The internal registry that contains the opt-out.
     pub registry: RegistryId,
     pub id: RequestId,
@@ -180,16 +180,16 @@ pub struct OptOutFinding {
 }
 
 /// Computes the verdict for one number and one call.
-pub fn evaluate(number: PhoneNumber, findings: &Findings, view: &View, call: &CallScope, now: CheckTime) -> Evaluation {
+pub fn evaluate(number: PhoneNumber, matches: &Matches, view: &View, call: &CallScope, now: CheckTime) -> Evaluation {
     let Some(tenant) = view.tenant(call.tenant).filter(|tenant| tenant.options.suspended.is_none()) else {
         // Nothing is CLEAR for a tenant that this view does not know, or that is suspended.
         return Evaluation::unknown(Cause::NotCovered);
     };
     let (mut missing, mut notes) = (Vec::new(), Vec::new());
-    let mut listings = Vec::with_capacity(findings.opt_outs.len() + findings.lists.len());
-    listings.extend(opt_out_listings(findings, view, tenant, call));
+    let mut listings = Vec::with_capacity(matches.opt_outs.len() + matches.lists.len());
+    listings.extend(opt_out_listings(matches, view, tenant, call));
     listings.extend(rule_listings(number, view, call));
-    for id in &findings.lists {
+    for id in &matches.lists {
         match view.registry(*id) {
             Some(registry) if registry.applies_to(tenant, number) => {
                 listings.extend(reason_of(registry.kind).map(|reason| (reason, list_evidence(registry, number, true))));
@@ -215,14 +215,14 @@ pub fn evaluate(number: PhoneNumber, findings: &Findings, view: &View, call: &Ca
             && !exemption.has_expired(now.ms)
             && exemption.applies_to_brand(call.brand.as_deref())
     };
-    let exemptions: Vec<&Exemption> = findings.exemptions.iter().filter(applies).collect();
+    let exemptions: Vec<&Exemption> = matches.exemptions.iter().filter(applies).collect();
     let (exemption, exempt_until_ms) = apply_exemptions(&mut listings, &exemptions, view, tenant, now, &mut notes);
     let [(consent, consent_until_ms), (informational_consent, informational_until_ms)] =
         [false, true].map(|is_informational| consent(&exemptions, is_informational, tenant, now));
     let relationships = exemptions.iter().filter_map(|exemption| active_relationship(exemption, tenant, now)).collect();
     let relies_on_relationship = exemption.is_some() && consent < Consent::Written;
     let state_facts = StateFacts::new(number, (view, tenant), relationships, relies_on_relationship, now.today);
-    let (line_type, landline_days) = LineType::for_number(number, &findings.lists, view, tenant, now.today);
+    let (line_type, landline_days) = LineType::for_number(number, &matches.lists, view, tenant, now.today);
     listings.sort_by_key(|(reason, _)| *reason);
     let mut reasons: Vec<Reason> = listings.iter().filter(|(_, e)| !e.overridden).map(|(reason, _)| *reason).collect();
     reasons.dedup();
@@ -282,8 +282,8 @@ pub fn evaluate(number: PhoneNumber, findings: &Findings, view: &View, call: &Ca
     if verdict == Verdict::Clear {
         notes.extend(waivers);
         let is_for_campaign =
-            |entry: &OptOutFinding| entry.origin == Origin::Consumer && matches!(entry.scope, Scope::Campaign(_));
-        if findings.opt_outs.iter().any(|entry| entry.tenant == tenant.id && is_for_campaign(entry)) {
+            |entry: &OptOutMatch| entry.origin == Origin::Consumer && matches!(entry.scope, Scope::Campaign(_));
+        if matches.opt_outs.iter().any(|entry| entry.tenant == tenant.id && is_for_campaign(entry)) {
             notes.push(dnc_diagnostic::reason!("opt_out_in_other_campaign").message(OTHER_CAMPAIGN_NOTE));
         }
     }
@@ -293,13 +293,13 @@ pub fn evaluate(number: PhoneNumber, findings: &Findings, view: &View, call: &Ca
 
 /// Returns the tenant's opt-outs that apply to this call.
 fn opt_out_listings(
-    findings: &Findings,
+    matches: &Matches,
     view: &View,
     tenant: &Tenant,
     call: &CallScope,
 ) -> impl Iterator<Item = (Reason, Evidence)> {
     let (brand, campaign) = (call.brand.as_deref(), call.campaign.as_deref());
-    let applicable = findings.opt_outs.iter().filter(move |e| {
+    let applicable = matches.opt_outs.iter().filter(move |e| {
         e.tenant == call.tenant && tenant.options.opt_out_applies(&e.scope, e.origin, brand, campaign)
     });
     applicable.map(|entry| {
@@ -475,10 +475,10 @@ impl Evidence {
     }
 }
 
-impl OptOutFinding {
+impl OptOutMatch {
     /// Extracts the fields that checks need from a suppression in `registry`.
-    pub fn new(registry: RegistryId, suppression: &Suppression) -> OptOutFinding {
-        OptOutFinding {
+    pub fn new(registry: RegistryId, suppression: &Suppression) -> OptOutMatch {
+        OptOutMatch {
             registry,
             id: suppression.id,
             tenant: suppression.tenant,

@@ -18,7 +18,7 @@ use dnc_core::number::area::{Area, AreaSet};
 use dnc_core::registry::{
     ContentSummary, Coverage, CoverageUnion, ImportReport, RegistryKind, Settings, SourceFile, VersionState, Waiver,
 };
-use dnc_core::verdict::{CallScope, Cause, CheckTime, Evaluation, Findings, ListFault, Verdict, evaluate};
+use dnc_core::verdict::{CallScope, Cause, CheckTime, Evaluation, ListFault, Matches, Verdict, evaluate};
 use jiff::civil::{Date, date};
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -56,7 +56,7 @@ fn evaluate_unlisted(view: &View, number: &str) -> Evaluation {
     let number = PhoneNumber::parse(number).unwrap();
     evaluate(
         number,
-        &Findings::default(),
+        &Matches::default(),
         view,
         &CallScope::tenant(DEFAULT_TENANT_ID),
         CheckTime { today: TODAY, ms: 1 },

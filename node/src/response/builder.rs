@@ -128,7 +128,7 @@ fn encode_result(id: ShardId, status: wire::Standing, hits: LookupResult) -> wir
         standing: Some(status),
         has_view: hits.lists.is_some(),
         live_hits: suppressions
-            .map(|hit| wire::LiveHit { at: to_u32(hit.index), finding: codec::encode(&hit.finding) })
+            .map(|hit| wire::LiveHit { at: to_u32(hit.index), finding: codec::encode(&hit.opt_out) })
             .collect(),
         exempt_hits: exemptions
             .map(|hit| wire::ExemptHit { at: to_u32(hit.index), exemption: codec::encode(&hit.exemption) })
@@ -145,7 +145,7 @@ fn encode_failure(id: ShardId, reason: wire::NoAnswer) -> wire::ShardAnswer {
 mod tests {
     use dnc_core::base::ids::{RequestId, TenantId};
     use dnc_core::optouts::suppression::{Origin, Suppression};
-    use dnc_core::verdict::OptOutFinding;
+    use dnc_core::verdict::OptOutMatch;
 
     use super::*;
     use crate::shard::{ListHits, SuppressionHit};
@@ -194,8 +194,7 @@ mod tests {
         };
         let add_suppression = |_: &mut wire::Standing, hits: &mut LookupResult| {
             let suppression = Suppression::new(RequestId(1), TenantId(1), Origin::Consumer, 0);
-            hits.suppressions
-                .push(SuppressionHit { index: 0, finding: OptOutFinding::new(RegistryId(2), &suppression) });
+            hits.suppressions.push(SuppressionHit { index: 0, opt_out: OptOutMatch::new(RegistryId(2), &suppression) });
         };
         let cases = [
             with(add_suppression),
@@ -218,8 +217,7 @@ mod tests {
             let (status, mut hits) = plain_result();
             let mut suppression = Suppression::new(RequestId(1), TenantId(1), Origin::Consumer, 0);
             suppression.scope = dnc_core::optouts::suppression::Scope::Campaign("c".repeat(MAX_HIT_BYTES / 2));
-            hits.suppressions
-                .push(SuppressionHit { index: 0, finding: OptOutFinding::new(RegistryId(2), &suppression) });
+            hits.suppressions.push(SuppressionHit { index: 0, opt_out: OptOutMatch::new(RegistryId(2), &suppression) });
             Ok((status, hits))
         };
         let actual = response(true, [large_result(), large_result()]);

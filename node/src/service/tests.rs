@@ -9,7 +9,7 @@ use dnc_core::optouts::exemption::{Basis, Exemption};
 use dnc_core::optouts::suppression::{Origin, Suppression};
 use dnc_core::shard::command::{Addition, ShardCommand, ShardReply};
 use dnc_core::shard::query::{QueryResponse, SearchIndex, ShardQuery, SuppressionSearch};
-use dnc_core::verdict::OptOutFinding;
+use dnc_core::verdict::OptOutMatch;
 use dnc_proto::internal::{ExemptionDetails, shard_query_response, shard_write_response};
 use prost::Message;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -112,9 +112,9 @@ async fn writes_appear_in_checks_searches_and_counts() {
 
     let result = node.service.handle_check(check_request(0, number)).expect("a response").answers.remove(0);
     assert_eq!(result.no_answer(), wire::NoAnswer::Unspecified);
-    let findings: Vec<OptOutFinding> =
+    let findings: Vec<OptOutMatch> =
         result.live_hits.iter().map(|hit| codec::decode(&hit.finding).expect("a finding")).collect();
-    assert_eq!(findings, [OptOutFinding::new(RegistryId(2), &suppression)]);
+    assert_eq!(findings, [OptOutMatch::new(RegistryId(2), &suppression)]);
     let exemptions_found: Vec<Exemption> =
         result.exempt_hits.iter().map(|hit| codec::decode(&hit.exemption).expect("an exemption")).collect();
     // Exemption 3 has expired according to this node's clock.

@@ -16,7 +16,7 @@ use dnc_core::catalog::view::View;
 use dnc_core::number::PhoneNumber;
 use dnc_core::optouts::exemption::Exemption;
 use dnc_core::shard::command::SealSummary;
-use dnc_core::verdict::OptOutFinding;
+use dnc_core::verdict::OptOutMatch;
 use dnc_planted::Bug;
 use smallvec::SmallVec;
 
@@ -64,7 +64,7 @@ pub struct SuppressionHit {
     /// Index of the number in the request.
     pub index: usize,
     /// The fields of the suppression that affect the verdict.
-    pub finding: OptOutFinding,
+    pub opt_out: OptOutMatch,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -174,13 +174,13 @@ impl Shard {
         }
         let mut tail = TailEffects::default();
         self.overlay.find(numbers, |index, pending| match pending {
-            PendingEffect::Suppressed(finding) => {
-                if finding.origin.revokes_exemptions() {
-                    tail.revoked.insert((index, finding.tenant));
+            PendingEffect::Suppressed(opt_out) => {
+                if opt_out.origin.revokes_exemptions() {
+                    tail.revoked.insert((index, opt_out.tenant));
                 }
                 // The same request may be in the log more than once.
-                if tail.suppressions.insert((index, finding.registry, finding.tenant, finding.id)) {
-                    hits.push(SuppressionHit { index, finding: finding.clone() });
+                if tail.suppressions.insert((index, opt_out.registry, opt_out.tenant, opt_out.id)) {
+                    hits.push(SuppressionHit { index, opt_out: opt_out.clone() });
                 }
             }
             PendingEffect::Revoked(tenant) => {
@@ -223,8 +223,8 @@ fn read_active(
         match **effect {
             Effect::Suppression { registry, tenant, ref scope, origin } => {
                 if !tail.suppressions.contains(&(index, registry, tenant, id)) {
-                    let finding = OptOutFinding { registry, id, tenant, scope: scope.clone(), origin };
-                    result.suppressions.push(SuppressionHit { index, finding });
+                    let opt_out = OptOutMatch { registry, id, tenant, scope: scope.clone(), origin };
+                    result.suppressions.push(SuppressionHit { index, opt_out });
                 }
             }
             Effect::Exemption { tenant, basis, since, expires_ms, ref details } => {

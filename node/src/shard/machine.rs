@@ -17,7 +17,7 @@ use dnc_core::number::PhoneNumber;
 use dnc_core::optouts::undo::{Undo, UndoTarget};
 use dnc_core::shard::command::{Addition, ShardCommand};
 use dnc_core::shard::record::Record;
-use dnc_core::verdict::OptOutFinding;
+use dnc_core::verdict::OptOutMatch;
 use dnc_planted::Bug;
 
 use super::apply::ApplyRules;
@@ -120,7 +120,7 @@ impl Shard {
 
 /// The overlay effect of an unapplied addition.
 fn addition_effect(addition: &Addition) -> (PhoneNumber, PendingEffect) {
-    (addition.number, PendingEffect::Suppressed(OptOutFinding::new(addition.registry, &addition.suppression)))
+    (addition.number, PendingEffect::Suppressed(OptOutMatch::new(addition.registry, &addition.suppression)))
 }
 
 /// The overlay effect of an unapplied backup record. An active exemption has none, because a grant need not be visible
@@ -128,7 +128,7 @@ fn addition_effect(addition: &Addition) -> (PhoneNumber, PendingEffect) {
 fn restore_effect(record: &Record) -> Option<(PhoneNumber, PendingEffect)> {
     match record {
         Record::Suppression { number, registry, suppression, removal: None } => {
-            Some((*number, PendingEffect::Suppressed(OptOutFinding::new(*registry, suppression))))
+            Some((*number, PendingEffect::Suppressed(OptOutMatch::new(*registry, suppression))))
         }
         Record::Exemption { number, exemption, removal: Some(_) } => {
             Some((*number, PendingEffect::Revoked(exemption.tenant)))

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use dnc_core::base::ids::TenantId;
 use dnc_core::number::PhoneNumber;
-use dnc_core::verdict::OptOutFinding;
+use dnc_core::verdict::OptOutMatch;
 use parking_lot::RwLock;
 
 /// The effects of unapplied log entries, by log index and by number.
@@ -35,7 +35,7 @@ struct UnappliedEntries {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PendingEffect {
     /// Suppresses the number. A consumer's opt-out also ends the tenant's exemptions.
-    Suppressed(OptOutFinding),
+    Suppressed(OptOutMatch),
     /// Ends some of a tenant's exemptions. Which ones is unknown until the entry is applied, so all are ignored until
     /// then.
     Revoked(TenantId),
@@ -169,7 +169,7 @@ mod tests {
     }
 
     fn suppressed(id: u64) -> PendingEffect {
-        PendingEffect::Suppressed(OptOutFinding {
+        PendingEffect::Suppressed(OptOutMatch {
             registry: RegistryId(1),
             id: RequestId(id.into()),
             tenant: TenantId(1),

@@ -85,7 +85,7 @@ impl StateMachine for PausableMachine {
 /// The IDs of the suppressions and exemptions that a lookup of number 1 returns.
 fn visible_ids(shard: &Shard) -> (Vec<RequestId>, Vec<RequestId>) {
     let result = shard.lookup(&[number(1)], None, 0).expect("lookup");
-    let suppressions = result.suppressions.iter().map(|hit| hit.finding.id).collect();
+    let suppressions = result.suppressions.iter().map(|hit| hit.opt_out.id).collect();
     (suppressions, result.exemptions.iter().map(|hit| hit.exemption.id).collect())
 }
 
@@ -171,7 +171,7 @@ async fn concurrent_lookups_see_all_acknowledged_writes() {
                     let result = shard.lookup(&numbers, Some(&view), 0).expect("lookup");
                     let suppressions = result.suppressions.len() as u64;
                     assert!(suppressions >= before, "{suppressions} of {before}");
-                    let mut ids: Vec<RequestId> = result.suppressions.iter().map(|hit| hit.finding.id).collect();
+                    let mut ids: Vec<RequestId> = result.suppressions.iter().map(|hit| hit.opt_out.id).collect();
                     ids.sort();
                     ids.dedup();
                     assert_eq!(ids.len() as u64, suppressions, "a suppression was returned twice");

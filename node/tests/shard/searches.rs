@@ -8,7 +8,7 @@ use dnc_core::optouts::exemption::Exemption;
 use dnc_core::optouts::suppression::{Removal, Suppression};
 use dnc_core::shard::command::ShardCommand;
 use dnc_core::shard::query::{QueryResponse, SearchIndex, ShardQuery, SuppressionEntry, SuppressionSearch};
-use dnc_core::verdict::OptOutFinding;
+use dnc_core::verdict::OptOutMatch;
 use dnc_node::shard::ShardError;
 use dnc_node::testing::{TIMEOUT, TestReplica};
 use dnc_proto::internal::SuppressionDetails;
@@ -101,13 +101,13 @@ fn compare_lookups(replica: &TestReplica, model: &Model, now_ms: u64) {
         assert_eq!(hits, listed, "version {version:?}");
 
         let finding = |(entry_key, suppression): (&SuppressionKey, &Suppression)| {
-            (entry_key.0, OptOutFinding::new(entry_key.1, suppression))
+            (entry_key.0, OptOutMatch::new(entry_key.1, suppression))
         };
         let mut expected: Vec<_> = model.active.iter().map(finding).collect();
         let mut actual: Vec<_> =
-            result.suppressions.iter().map(|hit| (numbers[hit.index], hit.finding.clone())).collect();
+            result.suppressions.iter().map(|hit| (numbers[hit.index], hit.opt_out.clone())).collect();
         let key =
-            |(number, finding): &(PhoneNumber, OptOutFinding)| (*number, finding.registry, finding.tenant, finding.id);
+            |(number, finding): &(PhoneNumber, OptOutMatch)| (*number, finding.registry, finding.tenant, finding.id);
         expected.sort_by_key(key);
         actual.sort_by_key(key);
         assert_eq!(actual, expected);

@@ -1,20 +1,20 @@
 //! Call compliance, based on the audit log: reported calls and their verdicts ([`calls`]), the compliance report
 //! ([`report`]), and the evidence for one number ([`evidence`]).
 //!
-//! This crate stores nothing outside the audit log. [`findings`] defines what counts as a violation. Start at
+//! This crate stores nothing outside the audit log. [`violations`] defines what counts as a violation. Start at
 //! [`ComplianceService`].
 
 mod api;
 mod calls;
 mod error;
 mod evidence;
-mod findings;
 mod html;
 mod period;
 mod report;
 #[cfg(test)]
 mod tests;
 mod unlogged;
+mod violations;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -25,8 +25,8 @@ use dnc_cluster::SharedCluster;
 pub use self::api::ComplianceApi;
 pub use self::calls::import::{CallDestination, CallLog};
 pub use self::error::Error;
-use self::findings::Selection;
 pub use self::report::page as report_page;
+use self::violations::Selection;
 
 /// Records calls, and reports on them.
 #[derive(Clone)]

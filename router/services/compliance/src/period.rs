@@ -18,9 +18,9 @@ use dnc_proof::facts::RecordOutcome;
 use jiff::civil::Date;
 
 use crate::ComplianceService;
-use crate::findings::corrections::Corrections;
-use crate::findings::number_records::CheckGap;
-use crate::findings::{CHECK_VALIDITY_MS, DAY_MS, MAX_SPREAD_MS, UndeterminedCause, events};
+use crate::violations::corrections::Corrections;
+use crate::violations::number_records::CheckGap;
+use crate::violations::{CHECK_VALIDITY_MS, DAY_MS, MAX_SPREAD_MS, UndeterminedCause, events};
 
 /// The log's first entry is dated up to this long after recording starts.
 const OPENING_DELAY_MS: u64 = 1_000;

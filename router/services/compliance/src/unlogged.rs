@@ -16,9 +16,9 @@ use tokio::time::Instant;
 
 use crate::ComplianceService;
 use crate::calls::history::query_history;
-use crate::findings::events::{EventKind, OptOutEvent, RemovalEvent, ReportEvent, UNLOGGED, latest_request_ms};
-use crate::findings::facts::{ScopeHash, TextHash};
 use crate::period::Period;
+use crate::violations::events::{EventKind, OptOutEvent, RemovalEvent, ReportEvent, UNLOGGED, latest_request_ms};
+use crate::violations::facts::{ScopeHash, TextHash};
 
 const MAX_NUMBERS_PER_QUERY: usize = 2_000;
 

@@ -1,4 +1,4 @@
-//! Turns the replicas' lookup results (findings) into evaluations: verdicts with their reasons and evidence. Numbers
+//! Turns the replicas' lookup results into evaluations: verdicts with their reasons and evidence. Numbers
 //! with the same inputs share one evaluation.
 //!
 //! A number with an opt-out, an exemption or a matching rule is evaluated individually. For a given tenant, day and
@@ -15,12 +15,12 @@ use std::sync::Arc;
 use dnc_core::base::bits::{CHUNK_LEN, ones};
 use dnc_core::base::ids::TenantId;
 use dnc_core::number::PhoneNumber;
-use dnc_core::verdict::{CallScope, CheckTime, Evaluation, Findings, Verdict, evaluate};
+use dnc_core::verdict::{CallScope, CheckTime, Evaluation, Matches, Verdict, evaluate};
 
 pub use self::cache::EvaluationCache;
 use self::cache::{CacheEntries, CacheKey, CacheReader, NO_ENTRY};
 use super::node_response::RegistryBitmap;
-use super::shard_read::{ShardFindings, ShardRead};
+use super::shard_read::{ShardMatches, ShardRead};
 use crate::evaluation::{SharedEvaluation, is_unique, offload_if_many};
 use crate::policy::{PolicyColumns, PolicyKind, PolicyResults};
 
@@ -66,14 +66,14 @@ pub fn evaluate_all(
     now: CheckTime,
 ) -> Evaluations {
     let (mut builder, mut indices) = (EvaluationsBuilder::default(), vec![NO_ENTRY; count]);
-    let mut shard_findings: Vec<(&ShardRead<'_>, ShardFindings<'_>)> =
-        reads.iter().filter_map(|read| Some((read, read.findings()?))).collect();
-    let misses = builder.fill_from_cache(&shard_findings, scope.tenant, cache, &mut indices);
+    let mut shard_matches: Vec<(&ShardRead<'_>, ShardMatches<'_>)> =
+        reads.iter().filter_map(|read| Some((read, read.matches()?))).collect();
+    let misses = builder.fill_from_cache(&shard_matches, scope.tenant, cache, &mut indices);
     let evaluate_miss = |miss: &CacheMiss| {
-        let shard_findings = &mut shard_findings[miss.read_index].1;
-        let mut findings = shard_findings.per_number.remove(&miss.offset).unwrap_or_default();
-        findings.lists = shard_findings.registries_listing(miss.offset);
-        let evaluation = evaluate(miss.number, &findings, cache.view(), scope, now);
+        let shard_matches = &mut shard_matches[miss.read_index].1;
+        let mut matches = shard_matches.per_number.remove(&miss.offset).unwrap_or_default();
+        matches.lists = shard_matches.registries_listing(miss.offset);
+        let evaluation = evaluate(miss.number, &matches, cache.view(), scope, now);
         let inserted = match miss.key {
             Some(key) => cache.insert(key, miss.number.area(), evaluation),
             None => Err(evaluation),
@@ -233,7 +233,7 @@ impl EvaluationsBuilder {
     /// Fills in `indices` for the numbers whose evaluation is cached, and returns the others.
     fn fill_from_cache(
         &mut self,
-        shard_findings: &[(&ShardRead<'_>, ShardFindings<'_>)],
+        shard_matches: &[(&ShardRead<'_>, ShardMatches<'_>)],
         tenant: TenantId,
         cache: &EvaluationCache,
         indices: &mut [u32],
@@ -241,7 +241,7 @@ impl EvaluationsBuilder {
         let view = cache.view();
         // Match rules before taking the lock that all tenants share, because regular expressions can be slow.
         let mut has_rule = vec![false; if view.rules.is_empty() { 0 } else { indices.len() }];
-        for (read, _) in shard_findings.iter().filter(|_| !view.rules.is_empty()) {
+        for (read, _) in shard_matches.iter().filter(|_| !view.rules.is_empty()) {
             for (number, position) in read.numbers_from(0) {
                 has_rule[position] = !view.rules.matching(number, tenant).is_empty();
             }
@@ -251,10 +251,10 @@ impl EvaluationsBuilder {
         // Lists with and without a bit in the cache key. A number on an unkeyed list is evaluated individually.
         let (mut keyed, mut unkeyed) = (Vec::new(), Vec::new());
         let mut misses = Vec::new();
-        for (read_index, (read, shard_findings)) in shard_findings.iter().enumerate() {
+        for (read_index, (read, shard_matches)) in shard_matches.iter().enumerate() {
             keyed.clear();
             unkeyed.clear();
-            for (registry, bitmap) in shard_findings.lists() {
+            for (registry, bitmap) in shard_matches.lists() {
                 match view.registries.binary_search_by_key(&registry, |entry| entry.id) {
                     Ok(index) if index < MAX_LISTS => keyed.push((index, bitmap)),
                     _ => unkeyed.push(bitmap),
@@ -265,10 +265,10 @@ impl EvaluationsBuilder {
                 && read.numbers_from(0).next().is_some_and(|(number, _)| view.is_shard_unconfirmed(number));
             // For most shards, this one test covers all numbers.
             let all_cacheable =
-                shard_findings.per_number.is_empty() && unkeyed.is_empty() && view.rules.is_empty() && !is_unconfirmed;
+                shard_matches.per_number.is_empty() && unkeyed.is_empty() && view.rules.is_empty() && !is_unconfirmed;
             let is_uncacheable = |offset, position: usize| {
                 is_unconfirmed
-                    || shard_findings.per_number.get(&offset).is_some_and(|findings| has_entry_of(tenant, findings))
+                    || shard_matches.per_number.get(&offset).is_some_and(|matches| has_entry_of(tenant, matches))
                     || unkeyed.iter().any(|bitmap| bitmap.get(offset))
                     || has_rule.get(position) == Some(&true)
             };
@@ -333,7 +333,7 @@ impl EvaluationsBuilder {
 }
 
 /// The entries of other tenants have no effect on an evaluation.
-fn has_entry_of(tenant: TenantId, Findings { lists: _, opt_outs, exemptions }: &Findings) -> bool {
+fn has_entry_of(tenant: TenantId, Matches { lists: _, opt_outs, exemptions }: &Matches) -> bool {
     opt_outs.iter().any(|entry| entry.tenant == tenant) || exemptions.iter().any(|entry| entry.tenant == tenant)
 }
 

@@ -13,7 +13,7 @@ use dnc_core::codec;
 use dnc_core::number::PhoneNumber;
 use dnc_core::optouts::exemption::Exemption;
 use dnc_core::verdict::read_rule::{ReadDecision, ReplicaReadStatus, decide_read};
-use dnc_core::verdict::{Findings, OptOutFinding};
+use dnc_core::verdict::{Matches, OptOutMatch};
 use dnc_planted::Bug;
 use dnc_proto::internal as wire;
 
@@ -49,18 +49,18 @@ pub struct Hosts<'a> {
 }
 
 /// The lookup results for the numbers of one shard.
-pub struct ShardFindings<'a> {
+pub struct ShardMatches<'a> {
     /// Membership in the view's lists.
     listed: &'a ListedSlice,
     /// The opt-outs and exemptions of the numbers that have any, by index in the shard read.
-    pub per_number: BTreeMap<usize, Findings>,
+    pub per_number: BTreeMap<usize, Matches>,
 }
 
 /// The decoded data of one replica's response.
 struct ReplicaResponse {
     /// `None` if the replica does not have the view's list versions.
     listed: Option<ListedSlice>,
-    opt_outs: Vec<(usize, OptOutFinding)>,
+    opt_outs: Vec<(usize, OptOutMatch)>,
     /// Sorted by index.
     exemptions: Vec<(usize, Exemption)>,
 }
@@ -169,15 +169,15 @@ impl<'a> ShardRead<'a> {
     }
 
     /// Returns the combined results, or `None` if the responses are not sufficient.
-    pub fn findings(&self) -> Option<ShardFindings<'_>> {
+    pub fn matches(&self) -> Option<ShardMatches<'_>> {
         if let Some(listed) = &self.plain {
-            return Some(ShardFindings { listed, per_number: BTreeMap::new() });
+            return Some(ShardMatches { listed, per_number: BTreeMap::new() });
         }
         let authoritative = self.authoritative()?;
         let listed = self.listed()?;
-        let mut per_number: BTreeMap<usize, Findings> = BTreeMap::new();
-        for (index, finding) in &authoritative.opt_outs {
-            per_number.entry(*index).or_default().opt_outs.push(finding.clone());
+        let mut per_number: BTreeMap<usize, Matches> = BTreeMap::new();
+        for (index, opt_out) in &authoritative.opt_outs {
+            per_number.entry(*index).or_default().opt_outs.push(opt_out.clone());
         }
         if dnc_planted::is_bug_enabled(Bug::AnyExemptionOverrides) {
             let reported = self.responses.iter().flat_map(|response| &response.exemptions);
@@ -194,7 +194,7 @@ impl<'a> ShardRead<'a> {
                 per_number.entry(*index).or_default().exemptions.push(exemption.clone());
             }
         }
-        Some(ShardFindings { listed, per_number })
+        Some(ShardMatches { listed, per_number })
     }
 
     fn authoritative(&self) -> Option<&ReplicaResponse> {
@@ -282,9 +282,9 @@ impl Hosts<'_> {
     }
 }
 
-// === impl ShardFindings ===
+// === impl ShardMatches ===
 
-impl ShardFindings<'_> {
+impl ShardMatches<'_> {
     /// The registries that list any requested number, each with its bitmap.
     pub fn lists(&self) -> impl Iterator<Item = (RegistryId, RegistryBitmap<'_>)> {
         self.listed.bitmaps()
@@ -342,9 +342,9 @@ fn parse_response(
         .live_hits
         .iter()
         .map(|hit| {
-            let finding =
+            let opt_out =
                 codec::decode(&hit.finding).map_err(|_| ReplicaError::Malformed("an entry cannot be decoded"))?;
-            Ok((checked_index(hit.at)?, finding))
+            Ok((checked_index(hit.at)?, opt_out))
         })
         .collect::<Result<Vec<_>, ReplicaError>>()?;
     let mut exemptions = response

@@ -12,7 +12,7 @@ use dnc_core::catalog::tenant::DEFAULT_TENANT_ID;
 use dnc_core::number::PhoneNumber;
 use dnc_core::optouts::suppression::{Origin, Suppression};
 use dnc_core::shard::command::ShardCommand;
-use dnc_core::verdict::{CallScope, Cause, OptOutFinding, Verdict};
+use dnc_core::verdict::{CallScope, Cause, OptOutMatch, Verdict};
 use dnc_proto::internal as wire;
 use tokio::time::{Instant, timeout};
 
@@ -31,8 +31,8 @@ async fn check(client: &ShardClient, time_limit: Duration) -> Verdict {
     results.evaluations.get(0).expect("an evaluation").verdict()
 }
 
-fn opt_out() -> OptOutFinding {
-    OptOutFinding::new(
+fn opt_out() -> OptOutMatch {
+    OptOutMatch::new(
         dnc_core::base::ids::RegistryId(2),
         &Suppression::new(RequestId(1), DEFAULT_TENANT_ID, Origin::Consumer, 0),
     )

@@ -12,7 +12,7 @@ use dnc_core::catalog::{BootstrapConfig, Catalog, Change, NodeAddresses, ShardMa
 use dnc_core::codec;
 use dnc_core::registry::{RegistryKind, Settings};
 use dnc_core::shard::command::ShardReply;
-use dnc_core::verdict::OptOutFinding;
+use dnc_core::verdict::OptOutMatch;
 use dnc_meta_client::check_channel::CheckHandler;
 use dnc_meta_client::{CatalogCache, MetaClient, check_channel, nodes};
 use dnc_proto::internal as wire;
@@ -62,7 +62,7 @@ pub struct Script {
     /// The minimum catalog revision that the replica requires for checks.
     pub barrier: u64,
     /// An opt-out to return for the first number of each request.
-    pub opt_out: Option<OptOutFinding>,
+    pub opt_out: Option<OptOutMatch>,
     /// The catalog that the node serves.
     pub catalog: Option<Catalog>,
     /// If false, catalog pushes and pulls hang.

@@ -18,9 +18,9 @@ use parking_lot::Mutex;
 use super::ReportedCall;
 use super::details::{CALL, FIRST_NOTE_AT, IMPORT_ID, PROCESS, TIME_PRECISION, UNKNOWN_DISPOSITION};
 use crate::ComplianceService;
-use crate::findings::DAY_MS;
-use crate::findings::events::{EventContext, decode_outcomes};
 use crate::period::Period;
+use crate::violations::DAY_MS;
+use crate::violations::events::{EventContext, decode_outcomes};
 
 /// Reports and dismissals treat all direct calls as one import with this ID and name.
 pub const DIRECT_ID: RequestId = RequestId(0);

@@ -19,7 +19,7 @@ use super::RowKind;
 use super::log_reader::{RowReader, for_each_record};
 use super::replacement::ReplacedImport;
 use crate::Error;
-use crate::findings::UndeterminedCause;
+use crate::violations::UndeterminedCause;
 
 /// Rows per request, and their `other_text`. Even with all fields at their limits, a request stays below gRPC's 4 MiB.
 const BATCH_SIZE: usize = 1_800;

@@ -21,8 +21,8 @@ use tokio::time::{Instant, timeout_at};
 
 use super::details::{CALL, LINE};
 use crate::ComplianceService;
-use crate::findings::DAY_MS;
-use crate::findings::events::decode_outcomes;
+use crate::violations::DAY_MS;
+use crate::violations::events::decode_outcomes;
 
 /// About 18 MB. Each tenant in the cache gets an equal share.
 const MAX_CALLS: usize = 900_000;

@@ -15,7 +15,7 @@ use jiff::Timestamp;
 use super::replacement::CallSample;
 use super::{MAX_AGE_MS, MAX_CLOCK_SKEW_MS, ReportedCall, RowKind, address, fields};
 use crate::Error;
-use crate::findings::DAY_MS;
+use crate::violations::DAY_MS;
 
 /// A call's line lets it fix a rejected row. Beyond the rows of a spreadsheet, that is not worth the space.
 const MAX_STORED_LINE: u64 = 1 << 20;

@@ -17,8 +17,8 @@ use jiff::civil::Date;
 
 use super::ReportedCall;
 use super::details::*;
-use crate::findings::attempts::StoredLimit;
-use crate::findings::profiles::{ProfileSet, ProfileTable};
+use crate::violations::attempts::StoredLimit;
+use crate::violations::profiles::{ProfileSet, ProfileTable};
 
 /// The policy results of a call. A policy that was off has none, and consent also has none unless the number's state at
 /// the time of the call is known.

@@ -29,7 +29,7 @@ use super::details::{
 use super::history::CallHistory;
 use super::known::Fingerprint;
 use super::{MAX_AGE_MS, MAX_CLOCK_SKEW_MS, REQUIRED_FIELDS, ReportedCall, RowKind};
-use crate::findings::DAY_MS;
+use crate::violations::DAY_MS;
 use crate::{ComplianceService, Error};
 
 /// The maximum number of calls, and of unread rows, in one request.

@@ -2,7 +2,7 @@
 //! effect at the time of the call.
 //!
 //! The call's check may have a brand or campaign that its report lacks, and its time may be imprecise. So the verdict has
-//! a *case* for each name and moment that can make a difference, and `findings` later selects among them.
+//! a *case* for each name and moment that can make a difference, and `violations` later selects among them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use dnc_core::optouts::suppression::{Origin, Scope};
 use dnc_core::policy::{CallProfile, LineType, StateSet};
 use dnc_core::registry::RegistryKind;
 use dnc_core::shard::number_history::NumberHistory;
-use dnc_core::verdict::{CallScope, CheckTime, Evaluation, Findings, OptOutFinding, Verdict, evaluate};
+use dnc_core::verdict::{CallScope, CheckTime, Evaluation, Matches, OptOutMatch, Verdict, evaluate};
 use dnc_proof::facts::{Fact, RecordOutcome};
 use foldhash::HashSet;
 use jiff::civil::Date;
@@ -29,7 +29,7 @@ use super::details::*;
 use super::hints::Hints;
 use super::history::CallHistory;
 use super::policy::{CallPolicyEvaluator, CallPolicyResults};
-use crate::findings::UndeterminedCause;
+use crate::violations::UndeterminedCause;
 
 /// Limits the brands, and the campaigns, that get a case of their own. The result for further ones is undetermined.
 const MAX_NAMES: usize = 5;
@@ -319,7 +319,7 @@ impl EpochEvaluator<'_> {
         let (view, options) = (&self.past.view, self.options);
         let [brand, campaign] =
             names.as_ref().map_or([&call.brand, &call.campaign], |names| names.each_ref()).map(|name| non_empty(name));
-        let applies = |OptOutFinding { scope, origin, .. }: &OptOutFinding| {
+        let applies = |OptOutMatch { scope, origin, .. }: &OptOutMatch| {
             let is_for_other_name = match scope {
                 Scope::Tenant => false,
                 Scope::Brand(_) => brand.is_none(),
@@ -330,19 +330,19 @@ impl EpochEvaluator<'_> {
             options.opt_out_applies(scope, *origin, brand, campaign)
                 && !(names.is_some() && is_for_other_name && options.recognizes(scope))
         };
-        let mut findings = number.map(|number| number.findings(at_ms, view.versions())).unwrap_or_default();
-        let has_other_campaign_opt_out = findings.opt_outs.iter().any(|opt_out| {
+        let mut matches = number.map(|number| number.matches(at_ms, view.versions())).unwrap_or_default();
+        let has_other_campaign_opt_out = matches.opt_outs.iter().any(|opt_out| {
             matches!((&opt_out.scope, opt_out.origin), (Scope::Campaign(_), Origin::Consumer)) && !applies(opt_out)
         });
-        findings.opt_outs.retain(applies);
+        matches.opt_outs.retain(applies);
         let scope = CallScope {
             tenant: self.history.tenant,
             brand: brand.map(String::from),
             campaign: campaign.map(String::from),
         };
-        let mut exemptions = findings.exemptions.clone();
+        let mut exemptions = matches.exemptions.clone();
         exemptions.retain(|exemption| !exemption.has_expired(at_ms) && exemption.applies_to_brand(brand));
-        let evaluation = number.and_then(|_| self.evaluation(call, at_ms, findings, &scope));
+        let evaluation = number.and_then(|_| self.evaluation(call, at_ms, matches, &scope));
         let tenant = view.tenant(scope.tenant).filter(|_| self.is_view_at_call_time);
         let federal = view.registries.iter().filter(|registry| {
             registry.kind == RegistryKind::Federal
@@ -373,14 +373,14 @@ impl EpochEvaluator<'_> {
         &self,
         call: &ReportedCall,
         at_ms: u64,
-        mut findings: Findings,
+        mut matches: Matches,
         scope: &CallScope,
     ) -> Result<Evaluation, UndeterminedCause> {
         let (PastView { view, deleted }, now) = (self.past, CheckTime { today: convert::utc_date(at_ms), ms: at_ms });
         if !self.is_view_at_call_time {
-            findings = Findings { opt_outs: findings.opt_outs, ..Findings::default() };
+            matches = Matches { opt_outs: matches.opt_outs, ..Matches::default() };
         }
-        let mut evaluation = evaluate(call.number, &findings, view, scope, now);
+        let mut evaluation = evaluate(call.number, &matches, view, scope, now);
         if deleted.iter().any(|(id, _)| view.registry(*id).is_some_and(|registry| registry.kind.is_line_type())) {
             evaluation.line_type = LineType::Unknown;
         }

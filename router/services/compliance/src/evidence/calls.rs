@@ -7,11 +7,11 @@ use super::sentences::{SentenceWriter, detail};
 use super::{Dossier, record_time_ms};
 use crate::calls::RowKind;
 use crate::calls::details::{DEFAULT_FIELDS, MINUTE, OTHER, POSSIBLE_BRANDS, TIME_PRECISION, UNMATCHED_TEXT};
-use crate::findings::events::UNLOGGED;
-use crate::findings::facts::{CallFacts, FACTS, FactSource};
-use crate::findings::profiles::PROFILE_FIELDS;
-use crate::findings::stored::StoredVerdict;
-use crate::findings::{CallFinding, Conclusion, UndeterminedCause, ViolationKind};
+use crate::violations::events::UNLOGGED;
+use crate::violations::facts::{CallFacts, FACTS, FactSource};
+use crate::violations::profiles::PROFILE_FIELDS;
+use crate::violations::stored::StoredVerdict;
+use crate::violations::{AssessedCall, Conclusion, UndeterminedCause, ViolationKind};
 
 pub struct CallBox {
     pub class: &'static str,
@@ -40,7 +40,7 @@ pub fn call_boxes(dossier: &Dossier, writer: &SentenceWriter<'_>) -> Vec<CallBox
 
 /// The same calls, for the API.
 pub fn call_results(dossier: &Dossier) -> Vec<EvidenceCall> {
-    let convert = |CallFinding { at_ms, call_id, record, result, .. }: &CallFinding| {
+    let convert = |AssessedCall { at_ms, call_id, record, result, .. }: &AssessedCall| {
         let (name, reasons) = match result.conclusion() {
             Conclusion::Violation(_) => ("violation", result.violations.codes()),
             Conclusion::Undetermined(_) => ("undetermined", result.doubts.codes()),
@@ -61,8 +61,8 @@ pub fn call_results(dossier: &Dossier) -> Vec<EvidenceCall> {
     worst_first(dossier).map(convert).chain(withdrawn).collect()
 }
 
-fn worst_first(dossier: &Dossier) -> impl Iterator<Item = &CallFinding> {
-    let mut calls = Vec::from_iter(&dossier.findings);
+fn worst_first(dossier: &Dossier) -> impl Iterator<Item = &AssessedCall> {
+    let mut calls = Vec::from_iter(&dossier.assessed_calls);
     calls.sort_by_key(|call| call.result.conclusion());
     calls.into_iter()
 }
@@ -104,8 +104,8 @@ fn correction(dossier: &Dossier, import: Option<RequestId>, writer: &SentenceWri
     )
 }
 
-fn call_box(dossier: &Dossier, finding: &CallFinding, writer: &SentenceWriter<'_>) -> CallBox {
-    let (record, result) = (&dossier.records[&finding.results_from.unwrap_or(finding.record)], &finding.result);
+fn call_box(dossier: &Dossier, assessed: &AssessedCall, writer: &SentenceWriter<'_>) -> CallBox {
+    let (record, result) = (&dossier.records[&assessed.results_from.unwrap_or(assessed.record)], &assessed.result);
     let (class, status, conclusion) = match result.conclusion() {
         Conclusion::Compliant => {
             (if result.warnings().next().is_some() { "doubt" } else { "" }, "CLEAR and scrubbed", None)
@@ -123,7 +123,7 @@ fn call_box(dossier: &Dossier, finding: &CallFinding, writer: &SentenceWriter<'_
             )
         }
     };
-    let reports = [&finding.record].into_iter().chain(&finding.other_reports).map(|id| &dossier.records[id]);
+    let reports = [&assessed.record].into_iter().chain(&assessed.other_reports).map(|id| &dossier.records[id]);
     let [source, scrub, address] =
         [result.facts_check, result.check, result.address_check].map(|id| dossier.records.get(&id?));
     let mut lines = Vec::from_iter(conclusion.into_iter().chain(writer.describe_call_verdict(record, result.verdict)));
@@ -135,7 +135,7 @@ fn call_box(dossier: &Dossier, finding: &CallFinding, writer: &SentenceWriter<'_
             _ => format!("Amended on {time}: {what} (record {id})."),
         }
     }));
-    lines.extend(finding.results_from.map(|id| {
+    lines.extend(assessed.results_from.map(|id| {
         format!(
             "The lists and settings of that time are known from the call's earlier, withdrawn report (record {id})."
         )
@@ -144,7 +144,7 @@ fn call_box(dossier: &Dossier, finding: &CallFinding, writer: &SentenceWriter<'_
     if result.doubts.iter().any(|cause| cause == UndeterminedCause::Brand) {
         lines.extend(reports.clone().find_map(|report| describe_other_brands(report, writer)));
     }
-    lines.extend(writer.describe_call_policy(record, finding.at_ms, result));
+    lines.extend(writer.describe_call_policy(record, assessed.at_ms, result));
     let mut lists = writer.describe_lists(record);
     for (label, check) in [
         ("The check that counts for this call", scrub),
@@ -187,11 +187,11 @@ fn call_box(dossier: &Dossier, finding: &CallFinding, writer: &SentenceWriter<'_
         .chain((result.assumes_area_code && !is_certain).then_some(" (location assumed from the area code)"))
         .collect();
     let time = if detail(record, TIME_PRECISION) == MINUTE {
-        writer.minute(finding.at_ms)
+        writer.minute(assessed.at_ms)
     } else {
-        writer.time(finding.at_ms)
+        writer.time(assessed.at_ms)
     };
-    CallBox { class, time, status, record: finding.record.to_string(), lines, lists }
+    CallBox { class, time, status, record: assessed.record.to_string(), lines, lists }
 }
 
 fn describe_other_brands(report: &AuditRecord, writer: &SentenceWriter<'_>) -> Option<String> {

@@ -1,4 +1,4 @@
-//! Collects the evidence for one number: its calls with their findings (whether each was a violation), the underlying
+//! Collects the evidence for one number: its calls with their results (whether each was a violation), the underlying
 //! audit records, and their proofs.
 //!
 //! The *feature level* is the set of features that all cluster members support.
@@ -38,11 +38,11 @@ use crate::calls::details::{
     IMPORT_ID, IMPORT_WITHDRAWN, REQUEST_DISMISSED, ROLLOUT_PASS, ROWS_DISMISSED, STOP_DISPOSITION, WRONG_NUMBER,
 };
 use crate::calls::history::query_history;
-use crate::findings::corrections::UnreadRow;
-use crate::findings::events::{self, EventReader, ReportEvent};
-use crate::findings::matcher::Matcher;
-use crate::findings::{CHECK_VALIDITY_DAYS, CallFinding, Conclusion, Finding};
 use crate::period::{Period, unread_note};
+use crate::violations::corrections::UnreadRow;
+use crate::violations::events::{self, EventReader, ReportEvent};
+use crate::violations::matcher::Matcher;
+use crate::violations::{AssessedCall, CHECK_VALIDITY_DAYS, Conclusion, ReportItem};
 use crate::{ComplianceService, Error};
 
 const MAX_RECORDS_READ: usize = 100_000;
@@ -71,9 +71,9 @@ struct Dossier {
     zone: TimeZone,
     period: Period,
     /// The calls of the range, oldest first.
-    findings: Vec<CallFinding>,
+    assessed_calls: Vec<AssessedCall>,
     /// The calls of withdrawn imports.
-    withdrawn: Vec<(CallFinding, RequestId)>,
+    withdrawn: Vec<(AssessedCall, RequestId)>,
     /// The rejected and skipped rows that have this number.
     rows: Vec<UnreadRow>,
     requests_not_entered: u64,
@@ -111,14 +111,14 @@ impl ComplianceService {
             let (checkpoint, missing_witnesses) = self.audit.archiver()?.cosign(&log).await;
             let company = snapshot.view.tenant(tenant).map(|tenant| tenant.options.company_name.clone());
             let company = company.filter(|name| !name.is_empty()).unwrap_or_else(|| format!("tenant {dir}"));
-            let (period, (findings, withdrawn, rows, stored, omissions)) =
+            let (period, (assessed_calls, withdrawn, rows, stored, omissions)) =
                 (self.finish_period(&log, &dir, period, reader.attempt_window_days).await?, Default::default());
             let mut dossier = Dossier {
                 number,
                 company,
                 zone,
                 period,
-                findings,
+                assessed_calls,
                 withdrawn,
                 rows,
                 requests_not_entered: 0,
@@ -148,7 +148,7 @@ impl ComplianceService {
             Ok(v1::NumberEvidence {
                 html: page::render(&dossier, &proof),
                 proof,
-                calls: dossier.findings.len() as u64,
+                calls: dossier.assessed_calls.len() as u64,
                 violations,
                 undetermined,
                 call_results: calls::call_results(&dossier),
@@ -254,14 +254,14 @@ impl Dossier {
         events.sort_unstable();
         events.into_iter().for_each(|event| matcher.push(event));
         matcher.finish();
-        for finding in matcher.drain_findings().filter(|finding| finding.is_within(&period.times)) {
-            match finding {
-                Finding::Call(call) => self.findings.push(call),
-                Finding::Withdrawn(call, import) => self.withdrawn.push((call, import)),
-                Finding::Skipped(row) => self.rows.push(row),
-                Finding::RequestNotEntered(request) if request.is_dismissed => self.dismissed_requests += 1,
-                Finding::RequestNotEntered(_) => self.requests_not_entered += 1,
-                Finding::ClearAfterOptOut { .. } => {}
+        for assessed in matcher.drain_items().filter(|assessed| assessed.is_within(&period.times)) {
+            match assessed {
+                ReportItem::Call(call) => self.assessed_calls.push(call),
+                ReportItem::Withdrawn(call, import) => self.withdrawn.push((call, import)),
+                ReportItem::Skipped(row) => self.rows.push(row),
+                ReportItem::RequestNotEntered(request) if request.is_dismissed => self.dismissed_requests += 1,
+                ReportItem::RequestNotEntered(_) => self.requests_not_entered += 1,
+                ReportItem::ClearAfterOptOut { .. } => {}
             }
         }
         self.rows
@@ -283,7 +283,7 @@ impl Dossier {
                 || !record.phone_number.is_empty()
                 || requesting.contains(&import_of(record))
         });
-        let calls = self.findings.iter().chain(self.withdrawn.iter().map(|(call, _)| call));
+        let calls = self.assessed_calls.iter().chain(self.withdrawn.iter().map(|(call, _)| call));
         let imports =
             self.withdrawn.iter().map(|(_, import)| import).chain(self.rows.iter().flat_map(|row| &row.import));
         let needed: BTreeSet<RecordId> = calls
@@ -335,7 +335,7 @@ impl Dossier {
     /// The counts of violations and of undetermined calls.
     fn counts(&self) -> (u64, u64) {
         let count = |predicate: fn(Conclusion) -> bool| {
-            self.findings.iter().filter(|finding| predicate(finding.result.conclusion())).count() as u64
+            self.assessed_calls.iter().filter(|assessed| predicate(assessed.result.conclusion())).count() as u64
         };
         (
             count(|conclusion| matches!(conclusion, Conclusion::Violation(_))),

@@ -1,7 +1,5 @@
 //! Renders the evidence for one number as a printable HTML page. The CSS class `bad` marks a violation, and `doubt`
 //! marks a warning or an undetermined result.
-//!
-//! A call's *finding* says whether the call was a violation.
 
 use askama::Template;
 use dnc_audit::convert;
@@ -15,9 +13,9 @@ use super::calls::{CallBox, call_boxes, unread_rows};
 use super::sentences::{SentenceWriter, describe_basis, detail, format_number};
 use super::{Dossier, RELEVANT_EVENTS, record_time_ms};
 use crate::calls::details::ROLLOUT_PASS;
-use crate::findings::assessment::Assessment;
-use crate::findings::reassigned::parse_answer;
 use crate::html::{DISMISSED_REQUESTS, REQUESTS_NOT_ENTERED, Summary, Table, UNREAD_NOTES, call_counts, log_coverage};
+use crate::violations::assessment::Assessment;
+use crate::violations::reassigned::parse_answer;
 
 #[derive(Template)]
 #[template(path = "evidence.html")]
@@ -85,9 +83,10 @@ pub fn render(dossier: &Dossier, proof: &str) -> String {
 }
 
 fn summary(dossier: &Dossier, writer: &SentenceWriter<'_>) -> Summary {
-    let (calls, (violations, undetermined)) = (dossier.findings.len() as u64, dossier.counts());
-    let count =
-        |test: &dyn Fn(&Assessment) -> bool| dossier.findings.iter().filter(|call| test(&call.result)).count() as u64;
+    let (calls, (violations, undetermined)) = (dossier.assessed_calls.len() as u64, dossier.counts());
+    let count = |test: &dyn Fn(&Assessment) -> bool| {
+        dossier.assessed_calls.iter().filter(|call| test(&call.result)).count() as u64
+    };
     let warned = |name| count(&|result| result.warnings().any(|warning| warning == name));
     let without_number = dossier.period.corrections.rows().filter(|(row, _)| row.number == 0 && row.may_be_call());
     let counts = [

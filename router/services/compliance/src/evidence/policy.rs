@@ -8,16 +8,16 @@ use jiff::tz::TimeZone;
 
 use super::sentences::{SentenceWriter, detail};
 use crate::calls::details::CASES;
-use crate::findings::assessment::Assessment;
-use crate::findings::attempts::Excess;
-use crate::findings::facts::FactSource;
-use crate::findings::profiles::ProfileSet;
+use crate::violations::assessment::Assessment;
+use crate::violations::attempts::Excess;
+use crate::violations::facts::FactSource;
+use crate::violations::profiles::ProfileSet;
 
 impl SentenceWriter<'_> {
     /// Describes a call's hours and consent results. The record's details apply only if no other record added a fact.
-    pub fn describe_call_policy(&self, call: &AuditRecord, at_ms: u64, finding: &Assessment) -> Vec<String> {
-        let has_own_address = matches!(finding.facts.sources[5], FactSource::Missing | FactSource::Call);
-        let hours = finding.policies[0].map(|compliance| {
+    pub fn describe_call_policy(&self, call: &AuditRecord, at_ms: u64, assessment: &Assessment) -> Vec<String> {
+        let has_own_address = matches!(assessment.facts.sources[5], FactSource::Missing | FactSource::Call);
+        let hours = assessment.policies[0].map(|compliance| {
             let start = match compliance {
                 Compliance::Compliant => "The call was within the calling hours",
                 Compliance::Indeterminate => "The call may have been outside the calling hours",
@@ -40,19 +40,19 @@ impl SentenceWriter<'_> {
             };
             format!("{start}{}.{times}", self.wrap_detail(call, HOURS_RULE, ": ", ""))
         });
-        let consent = finding.policies[1].map(|compliance| {
+        let consent = assessment.policies[1].map(|compliance| {
             let start = match compliance {
                 Compliance::Compliant => "The consent rules were met: this kind of call needed no consent, or had it",
                 Compliance::Indeterminate => "The call may have lacked the consent that it needed",
                 Compliance::Violated => "The call LACKED THE CONSENT that it needed",
             };
-            if finding.is_after_refusal && compliance != Compliance::Compliant {
+            if assessment.is_after_refusal && compliance != Compliance::Compliant {
                 return format!("{start}: a WITHDRAWAL OF CONSENT was entered only after the call.");
             }
             let has_own_profile =
-                finding.facts.profile == ProfileSet::with_values(detail(call, CALL_PROFILE).split(", "));
+                assessment.facts.profile == ProfileSet::with_values(detail(call, CALL_PROFILE).split(", "));
             let has_own_brand = detail(call, CASES).is_empty()
-                || (finding.facts.sources[3] == FactSource::Call && !call.brand.is_empty());
+                || (assessment.facts.sources[3] == FactSource::Call && !call.brand.is_empty());
             if detail(call, CONSENT) != compliance.as_str() || !(has_own_profile && has_own_brand && has_own_address) {
                 return format!("{start}, by these facts.");
             }
@@ -72,9 +72,9 @@ impl SentenceWriter<'_> {
             .into_iter()
             .chain(consent)
             .chain(states)
-            .chain(describe_attempts(finding))
+            .chain(describe_attempts(assessment))
             .chain(
-                finding
+                assessment
                     .may_be_reassigned
                     .then(|| "The number may have changed hands before this call: see its disconnection.".into()),
             )
@@ -110,8 +110,8 @@ impl SentenceWriter<'_> {
     }
 }
 
-fn describe_attempts(finding: &Assessment) -> Option<String> {
-    let result = match (finding.policies[3]?, finding.excess) {
+fn describe_attempts(assessment: &Assessment) -> Option<String> {
+    let result = match (assessment.policies[3]?, assessment.excess) {
         (Compliance::Compliant, _) => "By the calls that were reported, this one was within the attempt limits".into(),
         (_, None) => "The call's check found an attempt limit reached, but fewer earlier calls were reported".into(),
         (compliance, Some(Excess { max, window_hours, state, is_for_campaign, law, earlier_calls })) => {

@@ -11,10 +11,10 @@ use crate::calls::details::{
     CAUSE, DEFAULT_FIELDS, FILE, LINE, REPORTED_AT, REQUEST_DISMISSED, ROLLOUT_PASS, STOP_DISPOSITION, VERDICT,
     WRONG_NUMBER,
 };
-use crate::findings::events::{SCRUB_ID_PREFIX, is_lead_mark, is_review, is_undated, original_added_ms};
-use crate::findings::reassigned::parse_answer;
-use crate::findings::stored::StoredVerdict;
 use crate::html::describe_reason;
+use crate::violations::events::{SCRUB_ID_PREFIX, is_lead_mark, is_review, is_undated, original_added_ms};
+use crate::violations::reassigned::parse_answer;
+use crate::violations::stored::StoredVerdict;
 
 /// The fields of a reported call, with their labels. The caller ID is the company's own number, so it is not redacted.
 const CALL_FIELDS: [(&str, &str); 18] = [

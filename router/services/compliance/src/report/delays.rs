@@ -8,8 +8,8 @@ use dnc_proof::facts::RecordOutcome;
 use dnc_proto::v1;
 use foldhash::HashMap;
 
-use crate::findings::facts::TextHash;
-use crate::findings::{DAY_MS, MAX_DELAY_MS, MAX_REDO_MS};
+use crate::violations::facts::TextHash;
+use crate::violations::{DAY_MS, MAX_DELAY_MS, MAX_REDO_MS};
 
 /// Further opt-outs still count after they are undone.
 const MAX_TRACKED: usize = 400_000;

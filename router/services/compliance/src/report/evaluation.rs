@@ -1,8 +1,7 @@
-//! Reads the audit records that a period's calls depend on, and produces a finding for each call.
+//! Reads the audit records that a period's calls depend on, and produces a result for each call.
 //!
 //! Calls are read first, then changes, then checks. A Bloom filter drops the checks of numbers that were never called.
 //! The rest are sorted by number, on disk if needed, so memory use does not depend on the number of calls.
-//! A call's *finding* says whether the call was a violation.
 
 use std::io;
 use std::ops::RangeInclusive;
@@ -23,10 +22,10 @@ use tokio_util::sync::CancellationToken;
 use super::sort::{Sortable, Sorter};
 use super::tally::{Tally, Totals};
 use crate::ComplianceService;
-use crate::findings::events::{self, EventReader, ReportEvent};
-use crate::findings::matcher::Matcher;
-use crate::findings::{CHECK_VALIDITY_DAYS, CallFinding, DAY_MS, Finding, MAX_SPREAD_MS};
 use crate::period::Period;
+use crate::violations::events::{self, EventReader, ReportEvent};
+use crate::violations::matcher::Matcher;
+use crate::violations::{AssessedCall, CHECK_VALIDITY_DAYS, DAY_MS, MAX_SPREAD_MS, ReportItem};
 
 /// Events that are sorted in memory at a time: 15 to 35 MB.
 pub const RUN_LENGTH: usize = if cfg!(test) { 64 } else { 1 << 17 };
@@ -175,34 +174,34 @@ impl PeriodEvaluation {
         reader.read((name, block), &outcomes, wanted, |event| events.push(event))
     }
 
-    /// Counts each finding of the period and passes it to `on_finding`, in unspecified order. Dropping the future stops
+    /// Counts each result of the period and passes it to `on_call`, in unspecified order. Dropping the future stops
     /// the work.
     pub async fn finish<T: Send + 'static>(
         self,
         mut state: T,
-        mut on_finding: impl FnMut(&mut T, &CallFinding) -> io::Result<()> + Send + 'static,
+        mut on_call: impl FnMut(&mut T, &AssessedCall) -> io::Result<()> + Send + 'static,
     ) -> Result<(Totals, T), Error> {
         let Self { period, events, mut tally, reader: EventReader { dictionary, .. }, .. } = self;
         let canceled = CancellationToken::new();
         let _cancel_on_drop = canceled.clone().drop_guard();
         let task = tokio::task::spawn_blocking(move || {
             let mut matcher = Matcher::new(&dictionary, &period.corrections, period.check_gaps());
-            let mut count_findings = |matcher: &mut Matcher<'_>| {
-                let findings = matcher.drain_findings();
-                for finding in findings.as_slice().iter().filter(|finding| finding.is_within(&period.times)) {
-                    tally.add_finding(finding, &dictionary);
-                    if let Finding::Call(call) = finding {
-                        on_finding(&mut state, call)?;
+            let mut count_items = |matcher: &mut Matcher<'_>| {
+                let items = matcher.drain_items();
+                for item in items.as_slice().iter().filter(|item| item.is_within(&period.times)) {
+                    tally.add_item(item, &dictionary);
+                    if let ReportItem::Call(call) = item {
+                        on_call(&mut state, call)?;
                     }
                 }
                 if canceled.is_cancelled() { Err(Error::Stopping) } else { Ok(()) }
             };
             events.finish()?.for_each_batch(|batch| {
                 batch.into_iter().for_each(|event| matcher.push(event));
-                count_findings(&mut matcher)
+                count_items(&mut matcher)
             })?;
             matcher.finish();
-            count_findings(&mut matcher)?;
+            count_items(&mut matcher)?;
             Ok((tally.finish(period, dictionary), state))
         });
         task.await?

@@ -1,4 +1,4 @@
-//! Builds the audit section of a compliance report. [`evaluation`] reads a period's records for [`crate::findings`],
+//! Builds the audit section of a compliance report. [`evaluation`] reads a period's records for [`crate::violations`],
 //! [`tally`] computes the totals, and [`page`] renders them.
 
 mod delays;
@@ -25,7 +25,7 @@ use tokio::time::Instant;
 
 use self::violations::{DEFAULT_PAGE_SIZE, FirstCalls};
 use crate::ComplianceService;
-use crate::findings::{CallFinding, Conclusion, Selection, events};
+use crate::violations::{AssessedCall, Conclusion, Selection, events};
 
 /// The default time limit for reading records. Clients that predate the audit log wait only 6 seconds for a report.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -97,7 +97,7 @@ impl ComplianceService {
             }
         }
         evaluation.period.omissions.merge(scan.omissions());
-        let keep = |[violations, undetermined, breaches]: &mut [FirstCalls<Conclusion>; 3], call: &CallFinding| {
+        let keep = |[violations, undetermined, breaches]: &mut [FirstCalls<Conclusion>; 3], call: &AssessedCall| {
             if call.result.is_policy_breach() {
                 breaches.push(Conclusion::Compliant, call);
             }

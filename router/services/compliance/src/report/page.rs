@@ -7,11 +7,11 @@ use dnc_core::base::digits::thousands;
 use dnc_proto::v1;
 
 pub use super::tables::tables;
-use crate::findings::{UndeterminedCause, ViolationKind};
 pub use crate::html::Table;
 use crate::html::{
     DISMISSED_REQUESTS, NOT_MET, REQUESTS_NOT_ENTERED, Summary, UNDETERMINED, UNREAD_NOTES, call_counts, log_coverage,
 };
+use crate::violations::{UndeterminedCause, ViolationKind};
 
 /// Terms and their meanings, under headings.
 type Legend = [(&'static str, Vec<(&'static str, String)>); 3];

@@ -7,8 +7,8 @@ use dnc_core::base::digits::thousands;
 use dnc_proto::v1;
 
 use crate::calls::direct::DIRECT_ID;
-use crate::findings::{DAY_MS, UndeterminedCause, ViolationKind};
 use crate::html::{NOT_MET, Table, UNDETERMINED, describe_reason};
+use crate::violations::{DAY_MS, UndeterminedCause, ViolationKind};
 
 /// Returns the non-empty tables of the audit section, or none if that section is incomplete.
 pub fn tables(audit: &v1::AuditReport) -> Vec<Table> {
@@ -27,9 +27,9 @@ pub fn tables(audit: &v1::AuditReport) -> Vec<Table> {
             row("Calls reported", audit.calls),
             row("Violations", audit.violations),
         ],
-        breakdown("Violations", &audit.violations_by_kind, finding_label),
+        breakdown("Violations", &audit.violations_by_kind, violation_label),
         vec![row("Calls that cannot be determined", audit.undetermined)],
-        breakdown("Cannot be determined", &audit.undetermined_by_cause, finding_label),
+        breakdown("Cannot be determined", &audit.undetermined_by_cause, violation_label),
         vec![
             row("Opt-outs added to the internal DNC list", opt_outs.added),
             row("Opt-outs removed from the internal DNC list", opt_outs.removed),
@@ -110,8 +110,8 @@ fn call_tables(audit: &v1::AuditReport) -> Vec<Table> {
     };
     let call = |item: &v1::Violation| {
         let reasons = Vec::from_iter(item.reasons.iter().filter(|reason| !item.kinds.contains(reason)).cloned());
-        let describe = |codes: &Vec<String>| Vec::from_iter(codes.iter().map(|code| finding_label(code))).join("; ");
-        let finding = match [&item.kinds, &reasons].map(describe) {
+        let describe = |codes: &Vec<String>| Vec::from_iter(codes.iter().map(|code| violation_label(code))).join("; ");
+        let description = match [&item.kinds, &reasons].map(describe) {
             [kinds, reasons] if kinds.is_empty() || reasons.is_empty() => kinds + &reasons,
             [kinds, reasons] => format!("{kinds} ({reasons})"),
         };
@@ -122,7 +122,7 @@ fn call_tables(audit: &v1::AuditReport) -> Vec<Table> {
             ("amendment", &item.amendment_record),
             ("amended", &item.amended_at),
         ];
-        vec![item.called_at.clone(), item.phone_number.clone(), finding, names, labeled(&records)]
+        vec![item.called_at.clone(), item.phone_number.clone(), description, names, labeled(&records)]
     };
     let calls = |[title, partial_title]: [&'static str; 2], total: u64, items: &[v1::Violation]| Table {
         title: if total > items.len() as u64 { partial_title } else { title },
@@ -225,7 +225,7 @@ fn open_log(log: &v1::CallLogStatus) -> Option<Vec<String>> {
 }
 
 /// The words for a type of violation, a cause of doubt, a policy warning or the reason for a verdict.
-fn finding_label(code: &str) -> &str {
+fn violation_label(code: &str) -> &str {
     let cause = || UndeterminedCause::parse(code).map(UndeterminedCause::label);
     ViolationKind::parse(code).map(ViolationKind::label).or_else(cause).unwrap_or_else(|| match code {
         "possibly_outside_hours" => "Possibly outside calling hours",

@@ -1,6 +1,4 @@
-//! Accumulates the totals of a compliance report from a period's audit records and call findings. Does no I/O.
-//!
-//! A call's *finding* says whether the call was a violation.
+//! Accumulates the totals of a compliance report from a period's audit records and call results. Does no I/O.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -21,13 +19,13 @@ use super::violations::DEFAULT_PAGE_SIZE;
 use crate::calls::details::ROLLOUT_PASS;
 use crate::calls::direct::{DIRECT_ID, DIRECT_NAME};
 use crate::calls::{REQUIRED_FIELDS, RowKind};
-use crate::findings::assessment::{FederalAge, OptOutStatus};
-use crate::findings::corrections::UnreadRow;
-use crate::findings::dictionary::{Dictionary, NameTable};
-use crate::findings::events::{EventReader, list_versions, original_added_ms, timed_outcomes};
-use crate::findings::facts::TextHash;
-use crate::findings::{CallFinding, Conclusion, DAY_MS, Finding, OpenRequest};
 use crate::period::{Period, unread_note};
+use crate::violations::assessment::{FederalAge, OptOutStatus};
+use crate::violations::corrections::UnreadRow;
+use crate::violations::dictionary::{Dictionary, NameTable};
+use crate::violations::events::{EventReader, list_versions, original_added_ms, timed_outcomes};
+use crate::violations::facts::TextHash;
+use crate::violations::{AssessedCall, Conclusion, DAY_MS, OpenRequest, ReportItem};
 
 /// The placeholder field name for a record from a release that did not store which fields were missing.
 const UNRECORDED: &str = "(not recorded by the earlier release)";
@@ -206,17 +204,19 @@ impl Tally {
         }));
     }
 
-    pub fn add_finding(&mut self, finding: &Finding, dictionary: &Dictionary) {
-        match finding {
-            Finding::Call(call) => self.add_call(call, dictionary),
-            Finding::Withdrawn(call, import) => {
+    pub fn add_item(&mut self, item: &ReportItem, dictionary: &Dictionary) {
+        match item {
+            ReportItem::Call(call) => self.add_call(call, dictionary),
+            ReportItem::Withdrawn(call, import) => {
                 let log = self.call_logs.entry(*import).or_default();
                 log.withdrawn_calls += 1;
                 log.withdrawn_violations += u64::from(call.result.is_violation());
             }
-            Finding::Skipped(row) => self.add_rows(*row, 1),
-            Finding::RequestNotEntered(OpenRequest { is_dismissed: true, .. }) => self.opt_outs.dismissed_requests += 1,
-            Finding::RequestNotEntered(OpenRequest { number, times: [at_ms, _], import, .. }) => {
+            ReportItem::Skipped(row) => self.add_rows(*row, 1),
+            ReportItem::RequestNotEntered(OpenRequest { is_dismissed: true, .. }) => {
+                self.opt_outs.dismissed_requests += 1
+            }
+            ReportItem::RequestNotEntered(OpenRequest { number, times: [at_ms, _], import, .. }) => {
                 self.opt_outs.not_entered += 1;
                 let request = || v1::OpenRequest {
                     phone_number: format!("+{number}"),
@@ -225,7 +225,7 @@ impl Tally {
                 };
                 self.report.open_requests.extend((self.opt_outs.not_entered <= DEFAULT_PAGE_SIZE.into()).then(request));
             }
-            Finding::ClearAfterOptOut { delay_ms, .. } => {
+            ReportItem::ClearAfterOptOut { delay_ms, .. } => {
                 self.opt_outs.honoured_within_ms = self.opt_outs.honoured_within_ms.max(*delay_ms)
             }
         }
@@ -242,7 +242,7 @@ impl Tally {
         self.safe_harbor.unread_rows += if row.may_be_call() { count } else { 0 };
     }
 
-    fn add_call(&mut self, CallFinding { result, missing, agent, at_ms, .. }: &CallFinding, dictionary: &Dictionary) {
+    fn add_call(&mut self, AssessedCall { result, missing, agent, at_ms, .. }: &AssessedCall, dictionary: &Dictionary) {
         let (report, facts) = (&mut self.report, &mut self.safe_harbor);
         *self.conclusions.entry(result.conclusion()).or_default() += 1;
         *self.calls_missing.entry(*missing).or_default() += 1;

@@ -1,6 +1,4 @@
 //! All violations of a period, as pages or as a file.
-//!
-//! A call's *finding* says whether the call was a violation.
 
 use std::collections::BinaryHeap;
 use std::io;
@@ -25,8 +23,8 @@ use tokio::time::Instant;
 use super::evaluation::RUN_LENGTH;
 use super::sort::{Sortable, SortedValues, Sorter};
 use crate::ComplianceService;
-use crate::findings::dictionary::Dictionary;
-use crate::findings::{CallFinding, Selection};
+use crate::violations::dictionary::Dictionary;
+use crate::violations::{AssessedCall, Selection};
 
 /// The default and the maximum number of violations in a page.
 pub const DEFAULT_PAGE_SIZE: u32 = 1_000;
@@ -55,7 +53,7 @@ type Cursor = (u64, RecordId);
 
 /// Keeps the first of many calls, by a rank and then by time.
 pub struct FirstCalls<R> {
-    calls: BinaryHeap<(R, CallFinding)>,
+    calls: BinaryHeap<(R, AssessedCall)>,
     limit: usize,
 }
 
@@ -64,7 +62,7 @@ impl<R: Ord> FirstCalls<R> {
         Self { calls: BinaryHeap::new(), limit }
     }
 
-    pub fn push(&mut self, rank: R, call: &CallFinding) {
+    pub fn push(&mut self, rank: R, call: &AssessedCall) {
         if self.calls.len() < self.limit {
             self.calls.push((rank, call.clone()));
         } else if let Some(mut last) = self.calls.peek_mut().filter(|last| (&rank, call) < (&last.0, &last.1)) {
@@ -72,12 +70,12 @@ impl<R: Ord> FirstCalls<R> {
         }
     }
 
-    pub fn finish(self) -> Vec<CallFinding> {
+    pub fn finish(self) -> Vec<AssessedCall> {
         self.calls.into_sorted_vec().into_iter().map(|(_, call)| call).collect()
     }
 }
 
-impl Sortable for CallFinding {
+impl Sortable for AssessedCall {
     fn prefix(&self) -> u64 {
         self.at_ms
     }
@@ -115,20 +113,22 @@ impl ComplianceService {
             let evaluation = self
                 .read_period((&log, behind), (tenant, &dir), convert::utc_date(from.0)..=last, request.default_start)
                 .await?;
-            let keep = move |earliest: &mut FirstCalls<()>, finding: &CallFinding| {
-                if finding.is_in(selection) && (finding.at_ms, finding.record) >= from {
-                    earliest.push((), finding);
+            let keep = move |earliest: &mut FirstCalls<()>, assessed: &AssessedCall| {
+                if assessed.is_in(selection) && (assessed.at_ms, assessed.record) >= from {
+                    earliest.push((), assessed);
                 }
                 Ok(())
             };
             let (totals, earliest) = evaluation.finish(FirstCalls::new(limit + 1), keep).await?;
-            let (omissions, mut findings) = (totals.omissions(totals.period.omissions.notes()), earliest.finish());
-            let next = findings.drain(limit.min(findings.len())..).next().map(|next| (next.at_ms, next.record));
+            let (omissions, mut assessed_calls) =
+                (totals.omissions(totals.period.omissions.notes()), earliest.finish());
+            let next =
+                assessed_calls.drain(limit.min(assessed_calls.len())..).next().map(|next| (next.at_ms, next.record));
             let next = next.or(next_page_day.map(|(day, _)| (convert::midnight_ms(day), RecordId::default())));
             Ok(v1::ListViolationsResponse {
-                violations: findings
+                violations: assessed_calls
                     .into_iter()
-                    .map(|finding| finding.into_proto(selection, &totals.dictionary))
+                    .map(|assessed| assessed.into_proto(selection, &totals.dictionary))
                     .collect(),
                 undetermined: totals.report.undetermined,
                 cursor: next.map(|(at_ms, record)| format!("{at_ms}_{record}")).unwrap_or_default(),
@@ -152,8 +152,8 @@ impl ComplianceService {
             let dir = convert::archive_dir(&self.cluster.snapshot().catalog, Some(tenant))?;
             let (log, behind) = self.audit.prepare_read(&dir, "violations", Instant::now() + CATCH_UP_TIMEOUT).await?;
             let evaluation = self.read_period((&log, behind), (tenant, &dir), days, has_default_start).await?;
-            let keep = move |sorter: &mut Sorter<CallFinding>, finding: &CallFinding| {
-                if finding.is_in(selection) { sorter.push(finding.clone()) } else { Ok(()) }
+            let keep = move |sorter: &mut Sorter<AssessedCall>, assessed: &AssessedCall| {
+                if assessed.is_in(selection) { sorter.push(assessed.clone()) } else { Ok(()) }
             };
             evaluation.finish(Sorter::new(Arc::clone(&self.spool_dir), RUN_LENGTH), keep).await
         };
@@ -178,7 +178,7 @@ fn parse_cursor(text: &str, days: &RangeInclusive<Date>) -> Result<Cursor, Inval
 }
 
 async fn write_csv(
-    sorter: Sorter<CallFinding>,
+    sorter: Sorter<AssessedCall>,
     mut dictionary: Dictionary,
     selection: Selection,
     sender: &mpsc::Sender<Result<Vec<u8>, Error>>,
@@ -197,28 +197,28 @@ async fn write_csv(
 
 /// Encodes the next chunk of CSV rows. Returns an empty chunk at the end.
 fn next_chunk(
-    sorted: &mut SortedValues<CallFinding>,
+    sorted: &mut SortedValues<AssessedCall>,
     dictionary: &Dictionary,
     selection: Selection,
 ) -> io::Result<Vec<u8>> {
     let mut chunk = csv::Writer::from_writer(Vec::new());
     while chunk.get_ref().len() < CHUNK_BYTES
-        && let Some(finding) = sorted.next()?.map(|finding| finding.into_proto(selection, dictionary))
+        && let Some(assessed) = sorted.next()?.map(|assessed| assessed.into_proto(selection, dictionary))
     {
-        let (reasons, call_id) = (finding.reasons.join(" "), harmless(&finding.call_id).into_owned());
+        let (reasons, call_id) = (assessed.reasons.join(" "), harmless(&assessed.call_id).into_owned());
         chunk.write_record([
-            finding.called_at,
-            finding.phone_number,
-            finding.kind,
-            finding.verdict,
+            assessed.called_at,
+            assessed.phone_number,
+            assessed.kind,
+            assessed.verdict,
             reasons,
             call_id,
-            finding.call_record,
-            finding.check_record,
-            finding.amended_at,
-            finding.amendment_record,
-            harmless(&finding.agent).into_owned(),
-            harmless(&finding.campaign).into_owned(),
+            assessed.call_record,
+            assessed.check_record,
+            assessed.amended_at,
+            assessed.amendment_record,
+            harmless(&assessed.agent).into_owned(),
+            harmless(&assessed.campaign).into_owned(),
         ])?;
     }
     chunk.into_inner().map_err(csv::IntoInnerError::into_error)

@@ -117,7 +117,7 @@ impl World {
             (CheckTime { today: convert::utc_date(at_ms), ms: at_ms }, Rulebook::for_tenant(view, tenant));
         let evaluation = evaluate(
             number,
-            &page.numbers[0].findings(at_ms, view.versions()),
+            &page.numbers[0].matches(at_ms, view.versions()),
             view,
             &CallScope { tenant, brand, campaign },
             now,

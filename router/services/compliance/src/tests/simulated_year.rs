@@ -316,7 +316,7 @@ impl Simulation {
 
     /// Pages through the violations and undetermined calls, and returns their kinds, keyed by call time.
     async fn list_findings(&self, first: u64, last: u64) -> BTreeMap<u64, String> {
-        let mut findings = BTreeMap::new();
+        let mut assessed_calls = BTreeMap::new();
         for undetermined in [false, true] {
             let mut request = v1::ListViolationsRequest { limit: 40, undetermined, ..Default::default() };
             loop {
@@ -329,7 +329,8 @@ impl Simulation {
                     .expect("listed");
                 for violation in page.violations {
                     assert_eq!(
-                        findings.insert(convert::millis(violation.called_at.parse().expect("a time")), violation.kind),
+                        assessed_calls
+                            .insert(convert::millis(violation.called_at.parse().expect("a time")), violation.kind),
                         None
                     );
                 }
@@ -339,7 +340,7 @@ impl Simulation {
                 request.cursor = page.cursor;
             }
         }
-        findings
+        assessed_calls
     }
 }
 

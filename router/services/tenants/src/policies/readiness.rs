@@ -7,7 +7,7 @@ use dnc_core::number::area::Area;
 use dnc_core::number::jurisdiction::Jurisdiction;
 use dnc_core::policy::{Address, CallProfile, Compliance, LineType, LocationId, PolicyMode, Rulebook};
 use dnc_core::registry::RegistryKind;
-use dnc_core::verdict::{CallScope, CheckTime, Evaluation, Findings, Verdict, evaluate};
+use dnc_core::verdict::{CallScope, CheckTime, Evaluation, Matches, Verdict, evaluate};
 use dnc_proto::v1;
 use dnc_read::policy::{PolicyColumns, SharedResult, evaluate_consent, evaluate_hours};
 use dnc_read::route::Evaluations;
@@ -44,7 +44,7 @@ fn evaluate_sample(view: &View, tenant: &Tenant, area: Area, now: CheckTime) -> 
     };
     numbers
         .filter(is_called)
-        .map(|number| (number, evaluate(number, &Findings::default(), view, &CallScope::tenant(tenant.id), now)))
+        .map(|number| (number, evaluate(number, &Matches::default(), view, &CallScope::tenant(tenant.id), now)))
         .min_by_key(|(_, evaluation)| evaluation.verdict == Verdict::Listed)
 }
 

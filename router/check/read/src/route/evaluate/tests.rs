@@ -12,7 +12,7 @@ use dnc_core::optouts::exemption::{Basis, Exemption};
 use dnc_core::optouts::suppression::{Origin, Scope};
 use dnc_core::registry::rule::{Pattern, Rule};
 use dnc_core::registry::{Coverage, RegistryKind, Settings, SourceFile};
-use dnc_core::verdict::{Findings, OptOutFinding, Verdict};
+use dnc_core::verdict::{Matches, OptOutMatch, Verdict};
 use dnc_proto::internal as wire;
 use jiff::civil::{Date, date};
 use proptest::prelude::*;
@@ -79,8 +79,8 @@ fn view() -> Arc<View> {
     })
 }
 
-fn opt_out(tenant: TenantId) -> OptOutFinding {
-    OptOutFinding { registry: INTERNAL, id: RequestId(9), tenant, scope: Scope::Tenant, origin: Origin::Consumer }
+fn opt_out(tenant: TenantId) -> OptOutMatch {
+    OptOutMatch { registry: INTERNAL, id: RequestId(9), tenant, scope: Scope::Tenant, origin: Origin::Consumer }
 }
 
 fn consent(tenant: TenantId) -> Exemption {
@@ -123,8 +123,8 @@ fn any_case() -> impl Strategy<Value = NumberCase> {
     )
 }
 
-fn findings(case: &NumberCase) -> Findings {
-    Findings {
+fn matches(case: &NumberCase) -> Matches {
+    Matches {
         lists: LISTS.iter().zip(&case.lists).filter(|(_, listed)| **listed).map(|(id, _)| *id).collect(),
         opt_outs: case.opted_out.map(opt_out).into_iter().collect(),
         exemptions: case.exempt.map(consent).into_iter().collect(),
@@ -211,7 +211,7 @@ proptest! {
             prop_assert_eq!(result.len(), cases.len());
             for (at, case) in cases.iter().enumerate() {
                 let expected = if second_responds || at < first.cases.len() {
-                    evaluate(case.number, &findings(case), cache.view(), &scope, now)
+                    evaluate(case.number, &matches(case), cache.view(), &scope, now)
                 } else {
                     Evaluation::unavailable()
                 };

@@ -24,7 +24,7 @@ fn listed() -> ListedSlice {
 
 fn response(last_log_index: u64, has_list_versions: bool, has_opt_out: bool) -> wire::ShardAnswer {
     let suppression = Suppression::new(RequestId(1), TenantId(1), Origin::Consumer, 0);
-    let finding = OptOutFinding::new(RegistryId(2), &suppression);
+    let finding = OptOutMatch::new(RegistryId(2), &suppression);
     wire::ShardAnswer {
         shard: 4,
         standing: Some(wire::Standing {
@@ -51,10 +51,10 @@ fn opt_outs_come_from_newest_log_and_lists_from_any_replica() {
     assert!(!read.is_done(true));
     read.add(3, response(6, /* lists */ false, /* opt_out */ true), listed()).expect("a valid response");
     assert!(read.is_done(true));
-    let findings = read.findings().expect("a quorum responded");
-    assert_eq!((findings.registries_listing(0), findings.registries_listing(1)), (vec![RegistryId(1)], vec![]));
-    assert_eq!(findings.per_number.keys().collect::<Vec<_>>(), [&1]);
-    assert_eq!(findings.per_number[&1].opt_outs.len(), 1);
+    let matches = read.matches().expect("a quorum responded");
+    assert_eq!((matches.registries_listing(0), matches.registries_listing(1)), (vec![RegistryId(1)], vec![]));
+    assert_eq!(matches.per_number.keys().collect::<Vec<_>>(), [&1]);
+    assert_eq!(matches.per_number[&1].opt_outs.len(), 1);
     assert_eq!(read.barrier(), Some(6));
 }
 
@@ -73,7 +73,7 @@ fn opt_out_removal_applied_on_one_replica_is_visible() {
         for (node, index, has_opt_out) in order {
             read.add(node, applied(index, has_opt_out), listed()).expect("a valid response");
         }
-        assert!(read.findings().expect("a quorum responded").per_number.is_empty());
+        assert!(read.matches().expect("a quorum responded").per_number.is_empty());
     }
 }
 
@@ -111,12 +111,8 @@ fn lagging_replica_does_not_hide_an_exemption() {
             read.add(*node, exemption_response(*last, *applied, *has_exemption), listed()).expect("a valid response");
         }
         assert!(read.is_done(true));
-        let per_number = read.findings().expect("a quorum responded").per_number;
-        assert_eq!(
-            per_number.get(&0).is_some_and(|findings| !findings.exemptions.is_empty()),
-            expected,
-            "{responses:?}"
-        );
+        let per_number = read.matches().expect("a quorum responded").per_number;
+        assert_eq!(per_number.get(&0).is_some_and(|matches| !matches.exemptions.is_empty()), expected, "{responses:?}");
     }
 }
 
@@ -128,10 +124,10 @@ fn retries_if_newest_replica_has_not_applied_an_exemption() {
     read.add(3, exemption_response(9, 2, /* has_exemption */ false), listed()).expect("a valid response");
     assert!(!read.is_done(true));
     // Without another response, the exemption does not apply.
-    assert!(read.findings().expect("a quorum responded").per_number.is_empty());
+    assert!(read.matches().expect("a quorum responded").per_number.is_empty());
     read.add(3, exemption_response(9, 9, /* has_exemption */ true), listed()).expect("a valid response");
     assert!(read.is_done(true));
-    assert_eq!(read.findings().expect("a quorum responded").per_number[&0].exemptions.len(), 1);
+    assert_eq!(read.matches().expect("a quorum responded").per_number[&0].exemptions.len(), 1);
 }
 
 #[test]
@@ -158,7 +154,7 @@ fn a_majority_without_the_versions_waits_for_a_replica_that_has_them() {
     read.add(2, response(5, /* lists */ false, /* opt_out */ false), listed()).expect("a valid response");
     assert!(read.is_done(false));
     assert!(!read.is_done(true));
-    assert!(read.findings().is_none());
+    assert!(read.matches().is_none());
     read.add(3, response(5, /* lists */ true, /* opt_out */ false), listed()).expect("a valid response");
     assert!(read.is_done(true));
 }
@@ -193,9 +189,9 @@ fn plain_leader_response_overrides_other_responses() {
     assert!(!read.is_done(false));
     read.add_plain(listed());
     assert!(read.is_done(true));
-    let findings = read.findings().expect("a quorum responded");
-    assert_eq!((findings.registries_listing(0), findings.registries_listing(1)), (vec![RegistryId(1)], vec![]));
-    assert!(findings.per_number.is_empty());
+    let matches = read.matches().expect("a quorum responded");
+    assert_eq!((matches.registries_listing(0), matches.registries_listing(1)), (vec![RegistryId(1)], vec![]));
+    assert!(matches.per_number.is_empty());
 }
 
 #[test]
@@ -217,6 +213,6 @@ fn exemptions_are_matched_by_number_in_any_order() {
             message.exempt_hits.extend(positions.iter().map(|at| wire::ExemptHit { at: *at, ..hit.clone() }));
             read.add(node, message, listed()).expect("a valid response");
         }
-        assert_eq!(Vec::from_iter(read.findings().expect("a quorum responded").per_number.into_keys()), expected);
+        assert_eq!(Vec::from_iter(read.matches().expect("a quorum responded").per_number.into_keys()), expected);
     }
 }

@@ -1,4 +1,4 @@
-//! Consumes sorted events, groups the reports of each call, and produces its finding.
+//! Consumes sorted events, groups the reports of each call, and produces its result.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
@@ -19,7 +19,7 @@ use super::readings::{CallReport, call_id};
 use super::stored::{CheckResult, StoredCall};
 use super::time_shift::{CallPairs, MAX_SHIFT_MS};
 use super::withdrawn::WithdrawnReports;
-use super::{CallFinding, Finding, MAX_SPREAD_MS, OpenRequest};
+use super::{AssessedCall, MAX_SPREAD_MS, OpenRequest, ReportItem};
 use crate::calls::hints::mentions;
 use crate::calls::may_be_same_time;
 
@@ -49,7 +49,7 @@ pub struct Matcher<'a> {
     attempts: CallCounter,
     /// Checks and calls that wait for [`Self::move_requests`].
     deferred: Vec<ReportEvent>,
-    finished: Vec<Finding>,
+    finished: Vec<ReportItem>,
 }
 
 impl<'a> Matcher<'a> {
@@ -200,12 +200,12 @@ impl<'a> Matcher<'a> {
                         && (opt_out.entered_ms..records.end_ms(opt_out)).contains(&at_ms)
                 });
                 let delay = ignored.map(|opt_out| at_ms - opt_out.requested_ms[1]).max();
-                self.finished.extend(delay.map(|delay_ms| Finding::ClearAfterOptOut { at_ms, delay_ms }));
+                self.finished.extend(delay.map(|delay_ms| ReportItem::ClearAfterOptOut { at_ms, delay_ms }));
             }
         }
     }
 
-    /// Finalizes the findings of the current number.
+    /// Finalizes the results of the current number.
     pub fn finish(&mut self) {
         if !self.deferred.is_empty() {
             self.move_requests();
@@ -267,11 +267,11 @@ impl<'a> Matcher<'a> {
         all.extend(of_calls.into_iter().filter_map(open).chain(dismissed));
         all.sort_by_key(|request| (request.times[0], request.is_dismissed, Reverse(request.times[1])));
         all.dedup_by_key(|request| request.times[0]);
-        self.finished.extend(all.into_iter().map(Finding::RequestNotEntered));
+        self.finished.extend(all.into_iter().map(ReportItem::RequestNotEntered));
     }
 
-    /// Removes and returns the findings that are final.
-    pub fn drain_findings(&mut self) -> std::vec::Drain<'_, Finding> {
+    /// Removes and returns the results that are final.
+    pub fn drain_items(&mut self) -> std::vec::Drain<'_, ReportItem> {
         self.finished.drain(..)
     }
 
@@ -359,24 +359,25 @@ impl<'a> Matcher<'a> {
             && let Some(mut call) = self.open.pop_front()
         {
             call.reports.sort_unstable_by_key(|(_, record, event)| (event.reported_ms, *record));
-            let mut finding = self.evaluate(&call);
-            match &mut finding {
-                Some(Finding::Call(finding) | Finding::Withdrawn(finding, _)) => {
-                    for (at_ms, record, event) in call.reports.iter().filter(|(_, record, _)| *record == finding.record)
+            let mut assessed = self.evaluate(&call);
+            match &mut assessed {
+                Some(ReportItem::Call(assessed) | ReportItem::Withdrawn(assessed, _)) => {
+                    for (at_ms, record, event) in
+                        call.reports.iter().filter(|(_, record, _)| *record == assessed.record)
                     {
                         let main =
                             CallReport { at_ms: *at_ms, record: *record, event, stored: self.dictionary.stored(event) };
-                        let mut counted = CountedCall::new(main, &finding.result.facts, call.withdrawal.is_some());
+                        let mut counted = CountedCall::new(main, &assessed.result.facts, call.withdrawal.is_some());
                         self.withdrawn
                             .matching(self.dictionary, main)
                             .for_each(|old| counted.doubt_omitted_facts(main, old));
-                        self.attempts.add_call(counted, main.stored, &self.records, &mut finding.result);
+                        self.attempts.add_call(counted, main.stored, &self.records, &mut assessed.result);
                     }
                 }
-                Some(Finding::Skipped(row)) if row.may_be_call() => self.attempts.add_row(row.times),
+                Some(ReportItem::Skipped(row)) if row.may_be_call() => self.attempts.add_row(row.times),
                 _ => {}
             }
-            self.finished.extend(finding);
+            self.finished.extend(assessed);
         }
     }
 
@@ -389,7 +390,7 @@ impl<'a> Matcher<'a> {
         })
     }
 
-    fn evaluate(&self, call: &OpenCall) -> Option<Finding> {
+    fn evaluate(&self, call: &OpenCall) -> Option<ReportItem> {
         let all = self.reports(call);
         let content = |CallReport { event, stored, .. }: &CallReport<'_>| {
             (
@@ -416,7 +417,7 @@ impl<'a> Matcher<'a> {
             let is_dismissed =
                 |row: &CallReport<'_>| self.corrections.is_dismissed(row.stored.import, row.event.reported_ms);
             let row = all.min_by_key(|row| !is_dismissed(row)).filter(|_| call.withdrawal.is_none())?;
-            return Some(Finding::Skipped(UnreadRow {
+            return Some(ReportItem::Skipped(UnreadRow {
                 number: self.records.number,
                 times: [row.at_ms; 2],
                 line: row.event.line,
@@ -429,7 +430,7 @@ impl<'a> Matcher<'a> {
                 reported_ms: row.event.reported_ms,
             }));
         };
-        let finding = CallFinding {
+        let assessed = AssessedCall {
             at_ms: main.at_ms,
             record: main.record,
             number: self.records.number,
@@ -444,8 +445,8 @@ impl<'a> Matcher<'a> {
             missing: reports.iter().fold(u16::MAX, |missing, report| missing & report.stored.missing),
         };
         Some(match main.stored.import.filter(|_| call.withdrawal.is_some()) {
-            Some(import) => Finding::Withdrawn(finding, import),
-            None => Finding::Call(finding),
+            Some(import) => ReportItem::Withdrawn(assessed, import),
+            None => ReportItem::Call(assessed),
         })
     }
 }

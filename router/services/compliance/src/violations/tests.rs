@@ -40,7 +40,7 @@ fn call(at_ms: u64, call_id: &str, verdict: StoredVerdict) -> (u64, EventKind) {
     )
 }
 
-fn findings(kinds: impl IntoIterator<Item = (u64, EventKind)>) -> Vec<CallFinding> {
+fn assessed_calls(kinds: impl IntoIterator<Item = (u64, EventKind)>) -> Vec<AssessedCall> {
     let event = |(row, (at_ms, kind))| ReportEvent { number: 1, at_ms, record: RecordId(1, row), kind };
     let mut events = Vec::from_iter(kinds.into_iter().enumerate().map(event));
     events.sort();
@@ -53,8 +53,8 @@ fn findings(kinds: impl IntoIterator<Item = (u64, EventKind)>) -> Vec<CallFindin
     events.into_iter().for_each(|event| matcher.push(event));
     matcher.finish();
     matcher
-        .drain_findings()
-        .filter_map(|finding| if let Finding::Call(call) = finding { Some(call) } else { None })
+        .drain_items()
+        .filter_map(|assessed| if let ReportItem::Call(call) = assessed { Some(call) } else { None })
         .collect()
 }
 
@@ -69,7 +69,7 @@ fn violation(checks: &[(i64, &str, &str, CheckResult)]) -> Option<ViolationKind>
         };
         (CALLED_MS.saturating_add_signed(offset_ms), EventKind::Check(check))
     });
-    findings(checks.chain([call(CALLED_MS, "c", StoredVerdict::Clear)]))[0].result.violations.first()
+    assessed_calls(checks.chain([call(CALLED_MS, "c", StoredVerdict::Clear)]))[0].result.violations.first()
 }
 
 /// Evaluates a call and its CLEAR check for a brand, with the details that release 0.3 stored.
@@ -84,7 +84,7 @@ fn legacy(call: &[(&str, &str)], minute: u64, check: &[(&str, &str)]) -> Assessm
         stored: StoredCheck::from_outcome(&outcome(check), None),
     };
     let call = call_with("c", brand(""), StoredCall::from_outcome(&outcome(call), None));
-    findings([(0, EventKind::Check(check)), (minute * 60_000, call)])[0].result
+    assessed_calls([(0, EventKind::Check(check)), (minute * 60_000, call)])[0].result
 }
 
 fn warnings(call: &[(&str, &str)], minute: u64, check: &[(&str, &str)]) -> Vec<&'static str> {
@@ -141,14 +141,14 @@ fn the_check_with_the_id_of_a_call_decides_unless_a_later_one_before_the_call_is
 #[test]
 fn call_reported_twice_counts_once_with_its_first_verdict() {
     let (unavailable, listed) = (StoredVerdict::Undetermined(UndeterminedCause::Unavailable), StoredVerdict::Listed(4));
-    let results = findings([
+    let results = assessed_calls([
         call(CALLED_MS, "c", unavailable),
         call(CALLED_MS + 750, "c", listed),
         call(CALLED_MS, "c", StoredVerdict::Clear),
         call(CALLED_MS, "d", StoredVerdict::Clear),
         call(CALLED_MS + 1_750, "c", StoredVerdict::Clear),
     ]);
-    assert_eq!(results.iter().map(|finding| finding.record.1).collect::<Vec<_>>(), [1, 3, 4]);
+    assert_eq!(results.iter().map(|assessed| assessed.record.1).collect::<Vec<_>>(), [1, 3, 4]);
 }
 
 #[test]
@@ -195,7 +195,10 @@ fn a_second_report_does_not_turn_the_defaults_of_a_legacy_call_into_facts() {
     let reports = [(manual, true), (brand(""), false)].map(|(facts, is_legacy)| {
         (1, call_with("c", facts, StoredCall { cases: vec![Case::default()], is_legacy, ..Default::default() }))
     });
-    assert_eq!(findings(reports.into_iter().chain([(0, EventKind::Check(check))]))[0].result.facts.stated, brand(""));
+    assert_eq!(
+        assessed_calls(reports.into_iter().chain([(0, EventKind::Check(check))]))[0].result.facts.stated,
+        brand("")
+    );
 }
 
 #[test]
@@ -213,7 +216,7 @@ fn check_just_after_the_start_leaves_a_call_undetermined() {
     ] {
         let stored = StoredCheck { result, ..Default::default() };
         let check = EventKind::Check(CheckEvent { call_id: TextHash::new(id), stored, ..Default::default() });
-        let found = findings([call(CALLED_MS, "c", StoredVerdict::Clear), (CALLED_MS + lag_ms, check)]);
+        let found = assessed_calls([call(CALLED_MS, "c", StoredVerdict::Clear), (CALLED_MS + lag_ms, check)]);
         assert_eq!(found[0].result.conclusion(), expected, "{lag_ms} {id}");
     }
 }
@@ -226,7 +229,7 @@ fn replacing_a_log_after_its_lists_are_gone_keeps_the_results_of_unchanged_calls
     };
     let (listed, gone) = (StoredVerdict::Listed(4), StoredVerdict::Undetermined(UndeterminedCause::BeforeHistory));
     for (shift_ms, name, expected) in [(0, "Acme", listed), (1_000, "Acme", gone), (0, "Other", gone)] {
-        let found = findings([
+        let found = assessed_calls([
             report(CALLED_MS, "Acme", listed, WITHDRAWN),
             report(CALLED_MS + shift_ms, name, gone, RequestId(2)),
         ]);

@@ -79,10 +79,10 @@ impl Selection {
     }
 }
 
-pub enum Finding {
-    Call(CallFinding),
+pub enum ReportItem {
+    Call(AssessedCall),
     /// A call of an import that was withdrawn.
-    Withdrawn(CallFinding, RequestId),
+    Withdrawn(AssessedCall, RequestId),
     Skipped(UnreadRow),
     RequestNotEntered(OpenRequest),
     /// A check was CLEAR this long after the request of an opt-out that was in force.
@@ -102,9 +102,9 @@ pub struct OpenRequest {
     pub import: Option<RequestId>,
 }
 
-/// The result for one call. Findings sort by time.
+/// The result for one call. Results sort by time.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct CallFinding {
+pub struct AssessedCall {
     pub at_ms: u64,
     pub record: RecordId,
     pub number: u64,
@@ -119,7 +119,7 @@ pub struct CallFinding {
     pub missing: u16,
 }
 
-impl Finding {
+impl ReportItem {
     pub fn is_within(&self, times: &RangeInclusive<u64>) -> bool {
         let [first_ms, last_ms] = match self {
             Self::Call(call) | Self::Withdrawn(call, _) => [call.at_ms; 2],
@@ -131,7 +131,7 @@ impl Finding {
     }
 }
 
-impl CallFinding {
+impl AssessedCall {
     /// Whether `selection` includes this call.
     pub fn is_in(&self, selection: Selection) -> bool {
         match selection {
@@ -141,7 +141,7 @@ impl CallFinding {
         }
     }
 
-    /// Converts the finding to an item of the API's list for `selection`.
+    /// Converts the result to an item of the API's list for `selection`.
     pub fn into_proto(self, selection: Selection, dictionary: &Dictionary) -> v1::Violation {
         let result = self.result;
         let warnings = || result.warnings().map(String::from).collect();
