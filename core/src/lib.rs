@@ -5,6 +5,9 @@
 //! simulator can drive it. Start at [`verdict`] for how a check is evaluated, at [`verdict::read_rule`] for when replica
 //! responses are sufficient, and at [`catalog::Catalog::apply`] for how cluster metadata changes.
 
+// The code that `#[derive(Failure)]` generates names this crate.
+extern crate self as dnc_core;
+
 pub mod base;
 pub mod catalog;
 pub mod codec;

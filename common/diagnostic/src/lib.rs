@@ -15,6 +15,8 @@ use std::fmt;
 use serde::Serialize;
 use utoipa::ToSchema;
 
+pub use dnc_diagnostic_derive::Diagnose;
+
 pub use self::advice::AdviceTable;
 pub use self::param::{Param, TextList, ToParam, Value};
 
@@ -52,7 +54,7 @@ pub struct Diagnostic {
     pub params: BTreeMap<String, Param>,
 }
 
-/// An error that has a code.
+/// An error that has a code. Derive it, unless the code is itself data.
 pub trait Diagnose: fmt::Display {
     /// The error's code and parameters.
     fn reason(&self) -> Reason;

@@ -1,11 +1,12 @@
 //! Request errors, classified by what the client can do about them.
 //!
-//! Each service has its own error type. All implement [`Failure`], which the router's APIs map to a gRPC or HTTP
-//! status.
+//! Each service has its own error type. All derive [`Failure`](derive@Failure), which the router's APIs map to a gRPC or
+//! HTTP status.
 
 use std::time::Duration;
 
 use dnc_diagnostic::{Diagnose, Reason, reason};
+pub use dnc_diagnostic_derive::Failure;
 
 /// The maximum length of a call ID, caller name, correlation ID, or the name of the person who adds or removes an
 /// opt-out.
@@ -113,5 +114,77 @@ impl Diagnose for InvalidField {
     fn reason(&self) -> Reason {
         let field = self.field;
         self.code.map_or_else(|| reason!("invalid_field", field), |code| Reason::new(code).with("field", &field))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const WAIT: Duration = Duration::from_secs(3);
+
+    #[derive(Debug, thiserror::Error, Failure)]
+    enum Inner {
+        #[error(transparent)]
+        #[failure(transparent)]
+        Invalid(InvalidField),
+        #[error("busy")]
+        #[failure(kind = Exhausted, code = "busy", params(resource = _0), retry_after = *_1)]
+        Busy(&'static str, Duration),
+        #[error("held")]
+        #[failure(kind = Precondition, code = "held", params(registry, next = version + 1), retry_after = *wait)]
+        Held { registry: String, version: u64, wait: Option<Duration> },
+    }
+
+    #[derive(Debug, thiserror::Error, Failure)]
+    enum Outer {
+        #[error(transparent)]
+        #[failure(transparent)]
+        Same { cause: Inner },
+        #[error("reclassified")]
+        #[failure(kind = Internal, reason_of = _0)]
+        Reclassified(Inner),
+        #[error("renamed")]
+        #[failure(kind = _0.kind(), code = "renamed", params(cause = _0.reason().code))]
+        Renamed(Inner),
+    }
+
+    #[derive(Debug, thiserror::Error, Failure)]
+    #[error("gone")]
+    #[failure(kind = NotFound, code = "gone")]
+    struct Gone;
+
+    fn report(failure: &dyn Failure) -> (FailureKind, Reason, Option<Duration>) {
+        (failure.kind(), failure.reason(), failure.retry_after())
+    }
+
+    fn busy() -> Inner {
+        Inner::Busy("memory", WAIT)
+    }
+
+    fn invalid() -> Inner {
+        Inner::Invalid(InvalidField::new("name", "is empty"))
+    }
+
+    #[test]
+    fn a_derived_failure_reports_what_its_attribute_declares() {
+        let held = Inner::Held { registry: "federal".into(), version: 7, wait: None };
+        assert_eq!(report(&held), (FailureKind::Precondition, reason!("held", registry = "federal", next = 8), None));
+        assert_eq!(report(&busy()), (FailureKind::Exhausted, reason!("busy", resource = "memory"), Some(WAIT)));
+        assert_eq!(report(&Gone), (FailureKind::NotFound, reason!("gone"), None));
+        assert_eq!(held.invalid_field(), None);
+    }
+
+    #[test]
+    fn a_transparent_variant_passes_on_the_retry_delay_and_the_invalid_field() {
+        assert_eq!(report(&Outer::Same { cause: busy() }), report(&busy()));
+        assert_eq!(Outer::Same { cause: invalid() }.invalid_field().map(|error| error.field), Some("name"));
+    }
+
+    #[test]
+    fn any_other_wrapping_variant_takes_only_what_it_names() {
+        assert_eq!(report(&Outer::Reclassified(busy())), (FailureKind::Internal, busy().reason(), None));
+        assert_eq!(report(&Outer::Renamed(busy())), (FailureKind::Exhausted, reason!("renamed", cause = "busy"), None));
+        assert_eq!(Outer::Reclassified(invalid()).invalid_field(), None);
     }
 }
