@@ -22,7 +22,7 @@ use crate::rules::Rules;
 use crate::suppress::Suppressions;
 
 dnc_proto::handlers!(optouts, OptOutsApi);
-dnc_api::from_failures!(crate::suppress::Error, crate::exempt::Error, crate::rules::Error);
+dnc_api::from_failures!(crate::suppress::Error, crate::rules::Error);
 
 /// The router service for opt-outs, exemptions and rules.
 pub struct OptOutsApi {

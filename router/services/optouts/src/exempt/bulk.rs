@@ -166,7 +166,7 @@ impl Exemptions {
         if !can_serve(&snapshot.catalog) {
             return Err(Error::NotReady);
         }
-        super::check_restored(&snapshot.catalog).map_err(|_| Error::NotRestored)?;
+        super::check_restored(&snapshot.catalog)?;
         let item = |(position, (number, id, exemption))| PendingItem { position, number, id, exemption };
         let items: Vec<PendingItem<T>> = parsed.into_iter().flatten().enumerate().map(item).collect();
         let initial_result =

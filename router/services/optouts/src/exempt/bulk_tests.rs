@@ -7,7 +7,7 @@ use dnc_core::catalog::tenant::DEFAULT_TENANT_ID as TENANT;
 use dnc_proto::v1::{BulkGrantExemptionsRequest, BulkRevokeExemptionsRequest, NamedExemption, SearchExemptionsRequest};
 
 use super::*;
-use crate::suppress::{BulkItemOutcome, BulkWriteResult, Error as BulkError};
+use crate::suppress::{BulkItemOutcome, BulkWriteResult, Error};
 
 fn new_service(fake: &FakeCluster) -> Exemptions {
     Exemptions::new(fake.shared(), Duration::from_secs(5))
@@ -57,12 +57,12 @@ async fn malformed_item_or_missing_source_rejects_the_request() {
         Grant { request_id: "0123456789abcdef0123456789abcdef".into(), ..customer(4) },
     ];
     let error = service.grant_bulk(TENANT, bulk_request(items)).await.expect_err("malformed");
-    let BulkError::InvalidItems(item_errors) = error else { panic!("{error}") };
+    let Error::InvalidItems(item_errors) = error else { panic!("{error}") };
     let fields: Vec<_> = item_errors.iter().map(|item| (item.position, item.error.field)).collect();
     assert_eq!(fields, [(1, "since"), (2, "force"), (3, "request_id")]);
     let no_source = BulkGrantExemptionsRequest { source: " ".into(), ..bulk_request(vec![customer(1)]) };
     let error = service.grant_bulk(TENANT, no_source).await.expect_err("no source");
-    assert!(matches!(&error, BulkError::Invalid(invalid) if invalid.field == "source"), "{error}");
+    assert!(matches!(&error, Error::Invalid(invalid) if invalid.field == "source"), "{error}");
     assert!(service.grant_bulk(TENANT, bulk_request(Vec::new())).await.is_err(), "an empty request should be rejected");
     assert!(fake.written().is_empty());
 }

@@ -18,8 +18,8 @@ mod search;
 use std::time::Duration;
 
 use dnc_clock as clock;
-use dnc_cluster::{QueryError, SharedCluster, WriteError, can_serve};
-use dnc_core::base::failure::{Failure, FailureKind, InvalidField, MAX_ID_BYTES};
+use dnc_cluster::{SharedCluster, can_serve};
+use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::base::ids::{ParseRequestIdError, RequestId, ShardId, TenantId};
 use dnc_core::base::release::{LEVEL_5, LEVEL_6};
 use dnc_core::base::scope_name;
@@ -28,9 +28,8 @@ use dnc_core::number::PhoneNumber;
 use dnc_core::number::log_key::LogKey;
 use dnc_core::optouts::exemption::{Basis, Exemption, ParseBasisError};
 use dnc_core::optouts::suppression::{self, MAX_TEXT_BYTES};
-use dnc_core::shard::command::{ShardCommand, ShardRejection, ShardReply};
+use dnc_core::shard::command::{ShardCommand, ShardReply};
 use dnc_core::shard::query::{QueryResponse, ShardQuery};
-use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_proto::v1;
 pub use dnc_proto::v1::{GrantExemptionRequest as Grant, RevokeExemptionRequest as Revocation};
 use jiff::civil::Date;
@@ -38,7 +37,8 @@ use tokio::time::Instant;
 
 use crate::history::History;
 use crate::suppress::{
-    BulkLimiter, Suppressions, details, format_time, parse_expiry, parse_number, removal_to_proto, request_id_or_new,
+    BulkLimiter, Error, Suppressions, details, format_time, parse_expiry, parse_number, removal_to_proto,
+    request_id_or_new, write_result,
 };
 use crate::telemetry;
 
@@ -61,62 +61,6 @@ pub struct RevokeResult {
     pub revoked: u64,
     /// The phone number from the request.
     pub number: PhoneNumber,
-}
-
-/// An error from granting, revoking or listing exemptions.
-#[derive(Debug, thiserror::Error)]
-pub enum Error {
-    #[error(transparent)]
-    Invalid(#[from] InvalidField),
-    #[error(transparent)]
-    Rejected(ShardRejection),
-    #[error("{reason}; nothing was changed, so it is safe to retry (request_id {request_id})")]
-    NotApplied {
-        /// The cause of the failure.
-        reason: String,
-        /// The ID to use for a retry.
-        request_id: RequestId,
-    },
-    #[error(
-        "the write was not confirmed in time and may have been applied; it is safe to retry with request_id \
-         {request_id}"
-    )]
-    OutcomeUnknown {
-        /// The ID that makes a retry idempotent.
-        request_id: RequestId,
-    },
-    #[error("this router has not loaded the catalog yet; nothing was changed, so it is safe to retry")]
-    NotReady,
-    /// The change could conflict with the backup's exemptions.
-    #[error(
-        "exemptions cannot be changed until the cluster is restored from its backup; nothing was changed, so retry later"
-    )]
-    NotRestored,
-    #[error("{0}; try again")]
-    Query(#[from] QueryError),
-    #[error("the shard returned an unexpected response")]
-    Unexpected,
-}
-
-// === impl Failure for Error ===
-
-impl Failure for Error {
-    fn kind(&self) -> FailureKind {
-        match self {
-            Error::Invalid(_) => FailureKind::Invalid,
-            Error::Rejected(ShardRejection::WrongShard) | Error::Unexpected => FailureKind::Internal,
-            Error::Rejected(_) => FailureKind::Precondition,
-            Error::NotApplied { .. }
-            | Error::OutcomeUnknown { .. }
-            | Error::NotReady
-            | Error::NotRestored
-            | Error::Query(_) => FailureKind::Unavailable,
-        }
-    }
-
-    fn invalid_field(&self) -> Option<&InvalidField> {
-        if let Error::Invalid(error) = self { Some(error) } else { None }
-    }
 }
 
 /// Fails while a restore is pending: a grant would miss the backup's revocations, and a revocation would miss its
@@ -354,19 +298,7 @@ impl Exemptions {
     ) -> Result<ShardReply, Error> {
         check_restored(&self.cluster.snapshot().catalog)?;
         self.limiter.record_single_write();
-        match self.cluster.write(shard, command, deadline).await {
-            Ok(ShardReply::Rejected(error)) => Err(Error::Rejected(error)),
-            Ok(reply) => Ok(reply),
-            Err(
-                error @ (WriteError::NoLeader(_)
-                | WriteError::NotAccepting { .. }
-                | WriteError::NotPlaced
-                | WriteError::Fenced(_)),
-            ) => Err(Error::NotApplied { reason: error.to_string(), request_id }),
-            Err(WriteError::OutcomeUnknown(_) | WriteError::InvalidReply(_)) => {
-                Err(Error::OutcomeUnknown { request_id })
-            }
-        }
+        write_result(self.cluster.write(shard, command, deadline).await, request_id)
     }
 
     fn log(&self, number: PhoneNumber, request_id: RequestId, event: &'static str) {
@@ -390,18 +322,3 @@ fn parse_exemption_ids(exemption_ids: &[String]) -> Result<Vec<RequestId>, Inval
 mod bulk_tests;
 #[cfg(test)]
 mod tests;
-
-impl Diagnose for Error {
-    fn reason(&self) -> Reason {
-        match self {
-            Self::NotApplied { request_id, .. } => reason!("write_not_applied", request_id = request_id.to_string()),
-            Self::OutcomeUnknown { request_id } => reason!("outcome_unknown", request_id = request_id.to_string()),
-            Self::Invalid(error) => error.reason(),
-            Self::Rejected(error) => error.reason(),
-            Self::NotReady => reason!("not_ready"),
-            Self::NotRestored => reason!("awaiting_restore"),
-            Self::Query(..) => reason!("shard_unavailable"),
-            Self::Unexpected => reason!("internal"),
-        }
-    }
-}

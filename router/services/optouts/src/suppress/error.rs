@@ -1,15 +1,15 @@
-//! Errors of opt-out operations.
+//! Errors of operations on opt-outs and exemptions.
 
-use dnc_cluster::QueryError;
 use dnc_cluster::commit::ChangeError;
+use dnc_cluster::{QueryError, WriteError};
 use dnc_core::base::failure::{Failure, FailureKind, InvalidField};
 use dnc_core::base::ids::RequestId;
 use dnc_core::catalog::CatalogRejection;
 use dnc_core::registry::RegistryKind;
-use dnc_core::shard::command::ShardRejection;
+use dnc_core::shard::command::{ShardRejection, ShardReply};
 use dnc_diagnostic::{Diagnose, Diagnostic, Reason, reason};
 
-/// An error from reading or writing opt-outs. Bulk writes, uploads and searches of exemptions use it too.
+/// An error from reading or writing opt-outs or exemptions.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error(transparent)]
@@ -76,8 +76,10 @@ pub enum Error {
     /// The registry is unavailable until the restore finishes.
     #[error("a backup is being restored; nothing was changed, so retry until the restore has finished")]
     Restoring,
-    /// See [`crate::exempt::Error::NotRestored`].
-    #[error("{}", crate::exempt::Error::NotRestored)]
+    /// The change could conflict with the backup's exemptions.
+    #[error(
+        "exemptions cannot be changed until the cluster is restored from its backup; nothing was changed, so retry later"
+    )]
     NotRestored,
     #[error("{0}; try again")]
     Query(#[from] QueryError),
@@ -133,6 +135,24 @@ pub struct ItemError {
     pub position: usize,
     /// The field that is invalid, and the reason.
     pub error: InvalidField,
+}
+
+/// Converts the outcome of a single write to its reply, or to an error that says whether it may have been applied.
+pub(crate) fn write_result(
+    outcome: Result<ShardReply, WriteError>,
+    request_id: RequestId,
+) -> Result<ShardReply, Error> {
+    match outcome {
+        Ok(ShardReply::Rejected(error)) => Err(Error::Rejected(error)),
+        Ok(reply) => Ok(reply),
+        Err(
+            error @ (WriteError::NoLeader(_)
+            | WriteError::NotAccepting { .. }
+            | WriteError::NotPlaced
+            | WriteError::Fenced(_)),
+        ) => Err(Error::NotApplied { reason: error.to_string(), request_id }),
+        Err(WriteError::OutcomeUnknown(_) | WriteError::InvalidReply(_)) => Err(Error::OutcomeUnknown { request_id }),
+    }
 }
 
 // === impl Failure for Error ===

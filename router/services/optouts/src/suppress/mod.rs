@@ -55,6 +55,7 @@ pub use self::entry::{
     entry_to_proto, format_scope, format_time, parse_addition, parse_expiry, parse_number, parse_requested_at,
     parse_scope, parse_time, removal_to_proto, request_id_or_new,
 };
+pub(crate) use self::error::write_result;
 pub use self::error::{Error, ItemError};
 pub use self::export_format::{ExportReader, Format, parse_entry as read_entry};
 pub use self::import::MAX_CHUNK_BYTES;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use dnc_cluster::{WriteError, can_serve};
+use dnc_cluster::can_serve;
 use dnc_core::base::ids::{RegistryId, RequestId, ShardId, TenantId};
 use dnc_core::catalog::Catalog;
 use dnc_core::number::PhoneNumber;
@@ -13,7 +13,7 @@ use dnc_meta_client::CatalogSnapshot;
 use tokio::time::Instant;
 use tracing::info;
 
-use super::{DEFAULT_REGISTRY, Error, REGISTRY_WAIT_TIMEOUT, Suppressions};
+use super::{DEFAULT_REGISTRY, Error, REGISTRY_WAIT_TIMEOUT, Suppressions, write_result};
 
 /// The resolved destination of a request for one number, with the request's ID and deadline.
 pub struct RequestTarget {
@@ -136,19 +136,7 @@ impl Suppressions {
         deadline: Instant,
     ) -> Result<ShardReply, Error> {
         self.limiter.record_single_write();
-        match self.cluster.write(shard, command, deadline).await {
-            Ok(ShardReply::Rejected(error)) => Err(Error::Rejected(error)),
-            Ok(reply) => Ok(reply),
-            Err(
-                error @ (WriteError::NoLeader(_)
-                | WriteError::NotAccepting { .. }
-                | WriteError::NotPlaced
-                | WriteError::Fenced(_)),
-            ) => Err(Error::NotApplied { reason: error.to_string(), request_id }),
-            Err(WriteError::OutcomeUnknown(_) | WriteError::InvalidReply(_)) => {
-                Err(Error::OutcomeUnknown { request_id })
-            }
-        }
+        write_result(self.cluster.write(shard, command, deadline).await, request_id)
     }
 
     /// Returns the keyed hash that identifies a number in logs.
