@@ -2,7 +2,11 @@
 //!
 //! Programs branch on the code, never on the message. A message describes the problem and its fix, but mentions no flag
 //! or form field: each front end (the CLI or the REST API) adds that from its own [`AdviceTable`].
-//! `docs/reference/reasons.md` lists every code. Start at [`reason!`].
+//! An error declares its code with [`derive@Diagnose`] or the derive of `Failure`, and a note with [`reason!`].
+//!
+//! `docs/reference/reasons.md` lists every code, with one sentence for API users. That sentence is a comment that
+//! starts with `Reference:`, directly above the variant or statement that has the code. If several have the same code,
+//! exactly one has the comment, which must be true for all of them.
 
 mod advice;
 mod param;

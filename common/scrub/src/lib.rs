@@ -29,10 +29,9 @@ use std::fs::File;
 use std::io::{self, Seek};
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
-use dnc_core::base::failure::{Failure, FailureKind};
-use dnc_diagnostic::{Diagnose, Reason, reason};
+use dnc_core::base::failure::Failure;
+use dnc_diagnostic::Diagnose;
 use dnc_files::{Cancelable, ListFileError, SinkError};
 use jiff::Timestamp;
 use tokio_util::sync::CancellationToken;
@@ -87,27 +86,41 @@ pub struct Scrub {
 }
 
 /// Why a scrub has no results.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, Failure)]
 pub enum Error {
     /// The input is not a readable lead file.
     #[error(transparent)]
+    #[failure(kind = dnc_files::failure_kind(&_0.reason().code), reason_of = _0)]
     Input(ListFileError),
     /// The input cannot be scrubbed as it is, for example because it has no phone numbers or has columns from an
     /// earlier scrub. Also used for I/O errors while parsing it.
+    ///
+    /// Reference: The file cannot be scrubbed as it is, for example because it has no phone numbers or has the columns
+    /// of an earlier scrub.
     #[error("{0}")]
+    #[failure(kind = Invalid, code = "file_unsuitable")]
     UnsupportedInput(String),
+    /// Reference: The scrub results would exceed the limit in bytes; split the file, or use the `dnc` command.
     #[error(
         "the results would be larger than the limit of {0} bytes for this upload; split the file, or use the dnc \
          command, which writes them locally"
     )]
+    #[failure(kind = Invalid, code = "results_too_large", params(limit = _0))]
     OutputTooLarge(u64),
     /// The numbers could not be checked.
+    ///
+    /// Reference: The scrub could not check the numbers, and the message says why.
     #[error("cannot check the numbers: {0}")]
+    #[failure(kind = _0.kind, code = "check_failed", retry_after = _0.retry_after)]
     Check(CheckError),
     /// The results could not be written.
     #[error("cannot write the results: {0}")]
+    #[failure(kind = Unavailable, code = "spool_failed")]
     Output(io::Error),
+    /// Reference: The operation was interrupted before it finished, usually because the client disconnected; run it
+    /// again.
     #[error("the scrub was interrupted; run it again")]
+    #[failure(kind = Unavailable, code = "canceled")]
     Canceled,
 }
 
@@ -174,34 +187,6 @@ impl From<ListFileError> for Error {
             ListFileError::Sink(error) => downcast(error).map_or_else(Self::Input, |error| *error),
             ListFileError::Read { file, source } => Self::UnsupportedInput(format!("cannot read {file}: {source}")),
             error => Self::Input(error),
-        }
-    }
-}
-
-impl Failure for Error {
-    fn kind(&self) -> FailureKind {
-        match self {
-            Self::Input(error) => dnc_files::failure_kind(&error.reason().code),
-            Self::UnsupportedInput(_) | Self::OutputTooLarge(_) => FailureKind::Invalid,
-            Self::Check(error) => error.kind,
-            Self::Output(_) | Self::Canceled => FailureKind::Unavailable,
-        }
-    }
-
-    fn retry_after(&self) -> Option<Duration> {
-        if let Self::Check(error) = self { error.retry_after } else { None }
-    }
-}
-
-impl Diagnose for Error {
-    fn reason(&self) -> Reason {
-        match self {
-            Self::Input(error) => error.reason(),
-            Self::UnsupportedInput(..) => reason!("file_unsuitable"),
-            Self::OutputTooLarge(limit) => reason!("results_too_large", limit),
-            Self::Check(..) => reason!("check_failed"),
-            Self::Output(..) => reason!("spool_failed"),
-            Self::Canceled => reason!("canceled"),
         }
     }
 }

@@ -196,6 +196,7 @@ impl Tally {
             return;
         }
         self.notes.extend(outcomes.lacks_warnings.then(|| {
+            // Reference: A router is too old to report missing consent or state rules.
             reason!("policy_warnings_unknown").message("a router is too old to report missing consent or state rules")
         }));
         self.has_old_router |= outcomes.tenant.is_empty();
@@ -290,8 +291,10 @@ impl Tally {
         notes: Vec<String>,
     ) -> Receipt {
         self.notes.extend(dnc_files::reading_notes(notes));
+        // Reference: The lead file has no rows.
         self.notes.extend((self.rows.total == 0).then(|| reason!("no_rows").message("WARNING: the file has no rows")));
         if let count @ 1.. = self.unreadable_addresses {
+            // Reference: Some rows follow their area code, because their state or ZIP code cannot be read.
             self.notes.insert(reason!("addresses_unreadable", count).message(format!(
                 "WARNING: rows that follow their area code, because their state or ZIP code cannot be read: {count}"
             )));
@@ -300,6 +303,7 @@ impl Tally {
         if self.has_old_router {
             self.valid_until = None;
             self.notes.insert(
+                // Reference: A router is too old to report when lists expire; see the list dates.
                 reason!("expiration_unknown")
                     .message("a router is too old to report when lists expire; see the list dates"),
             );
@@ -359,6 +363,8 @@ fn increment(counts: &mut BTreeMap<String, u64>, name: &str) {
 fn explain_unknown(result: &v1::PackedAnswer) -> (Diagnostic, String) {
     let (reason, message, advice) = match (result.missing.first(), result.verdict()) {
         (Some(missing), _) => (
+            // Reference: A required registry has no current list for some area codes, so numbers there are UNKNOWN;
+            // load one.
             reason!(
                 "list_missing",
                 registry = missing.registry,
@@ -372,6 +378,8 @@ fn explain_unknown(result: &v1::PackedAnswer) -> (Diagnostic, String) {
             (reason!("shard_unavailable"), "a shard is unavailable", "see `dnc cluster status`, then scrub again")
         }
         (None, PackedVerdict::Restored) => (
+            // Reference: Unlisted numbers are UNKNOWN after a restore or recovery; re-enter the later opt-outs, and
+            // then confirm it.
             reason!("restore_unconfirmed"),
             "the cluster was restored from a backup, or its shards were recovered",
             "re-enter the later opt-outs, then confirm as `dnc cluster status` advises",
@@ -387,6 +395,7 @@ fn explain_unknown(result: &v1::PackedAnswer) -> (Diagnostic, String) {
             "scrub these leads again later; `dnc check` shows when a number may be called",
         ),
         (None, PackedVerdict::StateRules) => (
+            // Reference: A state's rules do not allow the call, for example because its own DNC list was not checked.
             reason!("state_rules"),
             result.warnings.first().map_or("a state's rules do not allow the call", |finding| &*finding.message),
             "see `dnc policy rules --state STATE`; load a missing list, or waive it with `dnc policy waive`",

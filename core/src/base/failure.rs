@@ -113,6 +113,7 @@ impl Failure for InvalidField {
 impl Diagnose for InvalidField {
     fn reason(&self) -> Reason {
         let field = self.field;
+        // Reference: A field of the request is invalid, and the message says why.
         self.code.map_or_else(|| reason!("invalid_field", field), |code| Reason::new(code).with("field", &field))
     }
 }

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use dnc_diagnostic::{Diagnose, Reason, reason};
+use dnc_diagnostic::Diagnose;
 use serde::{Deserialize, Serialize};
 
 use super::Catalog;
@@ -48,26 +48,22 @@ pub enum ReplacementState {
 }
 
 /// Why a router returns UNKNOWN for every number, rejects writes and reports that it is not ready.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error, Diagnose)]
 pub enum Fence {
+    /// Reference: The router is starting or has not loaded the cluster's metadata yet; retry shortly, or use another
+    /// router.
     #[error("this router is starting, and has not yet checked whether its cluster was replaced")]
+    #[failure(code = "not_ready")]
     Starting,
+    /// Reference: The router is connected to a different cluster than its `expected_cluster_id`; use another router, or
+    /// correct its settings.
     #[error("this router's expected_cluster_id is {expected:032x}, but it is connected to another cluster")]
+    #[failure(code = "unexpected_cluster", params(cluster_id = format!("{expected:032x}")))]
     UnexpectedCluster { expected: u128 },
+    /// Reference: Another cluster replaced this one and has newer opt-outs; send requests to that cluster.
     #[error("this cluster was replaced by cluster {successor:032x}, and lacks the opt-outs that were added there")]
+    #[failure(code = "cluster_replaced", params(cluster_id = format!("{successor:032x}")))]
     Replaced { successor: u128 },
-}
-
-impl Diagnose for Fence {
-    fn reason(&self) -> Reason {
-        match self {
-            Self::Starting => reason!("not_ready"),
-            Self::UnexpectedCluster { expected } => {
-                reason!("unexpected_cluster", cluster_id = format!("{expected:032x}"))
-            }
-            Self::Replaced { successor } => reason!("cluster_replaced", cluster_id = format!("{successor:032x}")),
-        }
-    }
 }
 
 impl Catalog {

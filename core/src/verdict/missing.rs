@@ -105,6 +105,8 @@ impl<'a> CoverageCheck<'a> {
             && self.fault(registry, unwaived).is_some()
         {
             let (name, justification) = (&registry.name, &waiver.justification);
+            // Reference: A registry has no current list for some area codes, and a waiver lets numbers there be CLEAR
+            // without one.
             self.waivers.push(reason!("waiver", registry = name).message(format!(
                 "registry {name} has no current list for this area code, which is waived: {justification}"
             )));

@@ -284,6 +284,7 @@ pub fn evaluate(number: PhoneNumber, matches: &Matches, view: &View, call: &Call
         let is_for_campaign =
             |entry: &OptOutMatch| entry.origin == Origin::Consumer && matches!(entry.scope, Scope::Campaign(_));
         if matches.opt_outs.iter().any(|entry| entry.tenant == tenant.id && is_for_campaign(entry)) {
+            // Reference: The number has an opt-out for another campaign, which does not block this call.
             notes.push(dnc_diagnostic::reason!("opt_out_in_other_campaign").message(OTHER_CAMPAIGN_NOTE));
         }
     }

@@ -91,11 +91,13 @@ impl StateFacts {
         Some(match tenant.options.policies.waived_states.get(&state) {
             Some(waiver) => (
                 Compliance::Compliant,
+                // Reference: A state's own DNC list was not checked, because it is waived.
                 reason!("state_list_waived", state = state.to_string())
                     .message(format!("the DNC list of {state} was not checked, and is waived: {waiver}")),
             ),
             None => (
                 Compliance::Indeterminate,
+                // Reference: The state has its own DNC list, and no current copy was checked; load it, or waive it.
                 reason!("state_list_not_checked", state = state.to_string())
                     .message(format!("{state} has its own DNC list, and no current copy was checked ({citation})")),
             ),
@@ -106,6 +108,8 @@ impl StateFacts {
         let (Provision { citation, .. }, periods) =
             Law::row_on(&LAW.relationships, state, now.today).filter(|_| self.relies_on_relationship)?;
         self.recognized(StateSet::from_iter([state]), now).next().is_none().then(|| {
+            // Reference: The number is listed, and its state does not recognize the business relationship that would
+            // exempt it.
             reason!("state_relationship_not_recognized", state = state.to_string()).message(format!(
                 "the number is listed, and {state} does not recognize its business relationship ({periods}; {citation})"
             ))

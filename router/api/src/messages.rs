@@ -22,6 +22,8 @@ pub fn tenant_name(catalog: &Catalog, id: TenantId) -> String {
 
 /// The warning that a tenant has neither subscribed to a registry nor declined it.
 pub fn undecided_note(Tenant { name: tenant, .. }: &Tenant, Registry { name: registry, .. }: &Registry) -> Diagnostic {
+    // Reference: The tenant has neither subscribed to all of a registry nor declined it, so numbers on that list are
+    // UNKNOWN for it.
     reason!("subscription_undecided", tenant, registry).message(format!(
         "tenant {tenant} has neither subscribed to all of {registry} nor declined it, so numbers on that list \
          are UNKNOWN for it"

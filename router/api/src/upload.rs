@@ -8,8 +8,7 @@ use axum::Json;
 use axum::body::Body;
 use axum::http::{HeaderMap, StatusCode};
 use dnc_cluster::shares::{Account, Permit};
-use dnc_core::base::failure::{Failure, FailureKind, InvalidField};
-use dnc_diagnostic::{Diagnose, Reason, reason};
+use dnc_core::base::failure::{Failure, InvalidField};
 use dnc_files::Cancelable;
 use dnc_pipeline::TicketWatch;
 use dnc_proto::v1;
@@ -30,15 +29,23 @@ pub const MAX_WORKBOOK_BYTES: u64 = 64 << 20;
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 /// Why an upload was not accepted.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, Failure)]
 pub enum UploadError {
+    /// Reference: The router or the tenant is running as many jobs of this kind as allowed; retry later.
     #[error("too many uploads are in progress on this router (max_uploads); retry shortly")]
+    #[failure(kind = Exhausted, code = "too_many_jobs", retry_after = *_0)]
     Busy(Duration),
+    /// Reference: The file or upload is larger than the limit in bytes; split it, or use the `dnc` command.
     #[error("the file is larger than {0} bytes (max_upload_bytes); use the dnc command, which reads it locally")]
+    #[failure(kind = Invalid, code = "file_too_large", params(limit = _0))]
     TooLarge(u64),
+    /// Reference: The upload broke off or was too slow; send the file again.
     #[error("the upload was interrupted or too slow; send the file again")]
+    #[failure(kind = Invalid, code = "upload_interrupted")]
     Interrupted,
+    /// Reference: A temporary or output file could not be written or read; check the free disk space, and retry.
     #[error("cannot store the upload: {0}")]
+    #[failure(kind = Unavailable, code = "spool_failed")]
     Spool(#[from] io::Error),
 }
 
@@ -132,20 +139,6 @@ impl Seek for SpooledFile {
     }
 }
 
-impl Failure for UploadError {
-    fn kind(&self) -> FailureKind {
-        match self {
-            Self::Busy(_) => FailureKind::Exhausted,
-            Self::TooLarge(_) | Self::Interrupted => FailureKind::Invalid,
-            Self::Spool(_) => FailureKind::Unavailable,
-        }
-    }
-
-    fn retry_after(&self) -> Option<Duration> {
-        if let Self::Busy(wait) = self { Some(*wait) } else { None }
-    }
-}
-
 /// A completely received file, with the options for parsing it.
 pub struct UploadedFile<R> {
     /// The file name to use in messages.
@@ -186,15 +179,4 @@ pub fn response(mut result: v1::UploadResult) -> (StatusCode, Json<v1::UploadRes
         }
     }
     (if result.rejected > 0 { StatusCode::MULTI_STATUS } else { StatusCode::OK }, Json(result))
-}
-
-impl Diagnose for UploadError {
-    fn reason(&self) -> Reason {
-        match self {
-            Self::Busy(..) => reason!("too_many_jobs"),
-            Self::TooLarge(limit) => reason!("file_too_large", limit),
-            Self::Interrupted => reason!("upload_interrupted"),
-            Self::Spool(..) => reason!("spool_failed"),
-        }
-    }
 }

@@ -10,9 +10,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use dnc_core::base::failure::{Failure, FailureKind};
+use dnc_core::base::failure::Failure;
 use dnc_core::catalog::{Catalog, CatalogRejection, Change, Decision};
-use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_meta_client::{CatalogSnapshot, ProposeError};
 use dnc_planted::Bug;
 use tokio::time::Instant;
@@ -31,22 +30,34 @@ const RECENT_CHANGE_TIMEOUT: Duration = Duration::from_millis(300);
 pub const MAX_CONFLICT_RETRIES: u32 = 3;
 
 /// Why a change is not acknowledged.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, Failure)]
 pub enum ChangeError {
     /// The change failed the catalog's validation.
     #[error("{0}")]
+    #[failure(transparent)]
     Rejected(CatalogRejection),
     /// The meta group does not accept this kind of proposal, or not from this router.
+    ///
+    /// Reference: The meta group, which stores the cluster's metadata, did not respond to or accept the request; check
+    /// the cluster's status, and retry.
     #[error("the meta group rejected the change, and nothing was changed: {0}")]
+    #[failure(kind = Precondition, code = "meta_unavailable")]
     NotAccepted(String),
     /// The proposal timed out, and may or may not be committed.
+    ///
+    /// Reference: The write was not confirmed in time and may have been applied; retry it with the same request ID, if
+    /// it has one.
     #[error("the meta group did not confirm in time; it is safe to retry the request")]
+    #[failure(kind = Unavailable, code = "outcome_unknown")]
     Unconfirmed,
     /// The change is committed, but may not be in effect everywhere.
+    ///
+    /// Reference: The change is committed, but not every shard has confirmed it yet; it is safe to retry.
     #[error(
         "decided at revision {revision}, but not confirmed everywhere: {cause}; a partitioned router could still \
          evaluate checks without this change; it is safe to retry the request"
     )]
+    #[failure(kind = Unavailable, code = "committed_not_confirmed", params(revision))]
     NotPropagated {
         /// The catalog revision that includes the change.
         revision: u64,
@@ -55,43 +66,8 @@ pub enum ChangeError {
     },
     /// The meta group's response does not match the change.
     #[error("the meta group returned an unexpected response")]
+    #[failure(kind = Internal, code = "internal")]
     Unexpected,
-}
-
-// === impl Failure for ChangeError ===
-
-impl Failure for ChangeError {
-    fn kind(&self) -> FailureKind {
-        match self {
-            ChangeError::Rejected(rejection) => rejection_kind(rejection),
-            ChangeError::Unconfirmed | ChangeError::NotPropagated { .. } => FailureKind::Unavailable,
-            ChangeError::NotAccepted(_) => FailureKind::Precondition,
-            ChangeError::Unexpected => FailureKind::Internal,
-        }
-    }
-}
-
-/// Maps a rejection to the error kind that the client sees.
-fn rejection_kind(rejection: &CatalogRejection) -> FailureKind {
-    match rejection {
-        CatalogRejection::NotBootstrapped | CatalogRejection::Fenced(_) => FailureKind::Unavailable,
-        CatalogRejection::UnknownKey | CatalogRejection::UnknownWebhook => FailureKind::NotFound,
-        CatalogRejection::NameTaken
-        | CatalogRejection::TenantNameTaken
-        | CatalogRejection::RuleIdTaken
-        | CatalogRejection::WebhookNameTaken => FailureKind::Exists,
-        CatalogRejection::InvalidName(_) | CatalogRejection::InvalidRule => FailureKind::Invalid,
-        CatalogRejection::UnknownRegistry
-        | CatalogRejection::UnknownVersion
-        | CatalogRejection::UnknownTenant
-        | CatalogRejection::UnknownRule
-        | CatalogRejection::UnknownNode(_)
-        | CatalogRejection::UnknownVoter(_)
-        | CatalogRejection::UnknownPlan => FailureKind::NotFound,
-        CatalogRejection::ConcurrentChange | CatalogRejection::Superseded => FailureKind::Aborted,
-        // This includes catalog limits. A full catalog stays full, so a retry would not help.
-        _ => FailureKind::Precondition,
-    }
 }
 
 /// The deadline for a request that starts now.
@@ -177,20 +153,9 @@ fn remaining(deadline: Instant) -> Duration {
     deadline.saturating_duration_since(Instant::now())
 }
 
-impl Diagnose for ChangeError {
-    fn reason(&self) -> Reason {
-        match self {
-            Self::Rejected(rejection) => rejection.reason(),
-            Self::NotAccepted(..) => reason!("meta_unavailable"),
-            Self::Unconfirmed => reason!("outcome_unknown"),
-            Self::NotPropagated { revision, .. } => reason!("committed_not_confirmed", revision),
-            Self::Unexpected => reason!("internal"),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use dnc_core::base::failure::FailureKind;
     use dnc_core::catalog::NewRegistry;
     use dnc_core::registry::RegistryKind;
 

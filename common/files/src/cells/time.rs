@@ -61,6 +61,7 @@ struct TimeText {
 impl TimeParser {
     pub fn new(formats: &ValueFormats) -> Result<Self, Diagnostic> {
         let unknown_zone = |_| {
+            // Reference: The time zone is not a name such as `America/Chicago`.
             reason!("invalid_time_zone", field = "time_zone")
                 .message("time_zone must be a name such as America/Chicago")
         };
@@ -74,6 +75,7 @@ impl TimeParser {
             format => {
                 let message =
                     |error| format!("the time format is not month-first, day-first or unix, and as a pattern: {error}");
+                // Reference: The layout's columns, header row or formats are invalid, and the message says why.
                 let pattern =
                     Pattern::new(format).map_err(|error| reason!("invalid_layout").message(message(error)))?;
                 Self { pattern: Some(pattern), ..parser }

@@ -83,6 +83,7 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
 
     let is_partly_known = |sample: &ColumnSample| sample.any(|cell| is_outbound(cell).is_none());
     proposal.warn(&proposal.guessed(|field, sample| field == Direction && is_partly_known(sample)), |columns| {
+        // Reference: The direction of some calls is unknown, so they count as outbound.
         reason!("direction_unknown").message(format!(
             "some values in {:?} are not a known direction; these calls count as outbound",
             columns[0]
@@ -109,6 +110,7 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
     }
     let is_created = |field, sample: &ColumnSample| field == CalledAt && sample.name.key.contains("creat");
     proposal.warn(&proposal.guessed(is_created), |columns| {
+        // Reference: A column is read as the start of each call, but may be its end; check the column.
         reason!("call_time_unclear").message(format!(
             "{:?} is read as the start of each call; if it is the end, a call in which the person opted out counts as a violation",
             columns[0]
@@ -192,6 +194,7 @@ fn assign_possible_facts(proposal: &mut Proposal) {
     };
     let (log_zones, places): (Vec<_>, Vec<_>) = places.into_iter().partition(is_log_zone);
     proposal.warn(&log_zones, |columns| {
+        // Reference: Columns that have one time zone for all calls are not read as the called party's time zone.
         reason!("call_columns_unused").message(format!(
             "these columns have one time zone for all calls, so they are not read as the called party's: {}",
             some_of(&columns)
@@ -205,6 +208,8 @@ fn assign_possible_facts(proposal: &mut Proposal) {
             && std::collections::BTreeSet::from_iter(&sample.cells).len() <= MAX_BRANDS
     });
     proposal.warn(&proposal.guessed(|field, _| matches!(field, PossibleAddress | PossibleBrand)), |columns| {
+        // Reference: Some columns may have the brand or the called party's location, which can leave calls
+        // undetermined; map or ignore them.
         reason!("call_columns_unclear").message(format!(
             "these columns may have the brand or the called party's location, so a call can be undetermined if they differ from its other facts: {}",
             some_of(&columns)
@@ -225,6 +230,7 @@ fn check_called_column(proposal: &mut Proposal) -> Result<(), Diagnostic> {
     });
     let columns = proposal.layout.labels(&[guessed, others.clone()].concat());
     proposal.ask(&others, |_| {
+        // Reference: Several columns may have the called number; select one.
         reason!("called_column_unclear").message(format!(
             "several columns may have the called number ({}); select one, and import the log once for each if all were dialed",
             columns.join(", ")
@@ -292,6 +298,7 @@ fn check_dial_prefix(proposal: &mut Proposal, options: &Options) -> Result<(), D
     let mut invalid = sample.cells.iter().filter(|cell| !parser.mentions_phone(cell.as_bytes()));
     let found = invalid.find_map(|cell| (1..=4).filter_map(|length| cell.split_at_checked(length)).find(is_prefix));
     let Some((prefix, _)) = found else { return Ok(()) };
+    // Reference: The called numbers seem to start with a dial prefix; set it, so that it is removed.
     let diagnostic = reason!("dial_prefix_missing", prefix)
         .message(format!("called numbers seem to start with the dial prefix {prefix}; set it to remove it"));
     if sample.phones == 0 {

@@ -45,6 +45,8 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
     ignored.retain(|index| !filtered.contains(index));
     proposal.warn(&ignored, |columns| {
         let column = &columns[0];
+        // Reference: Some rows refuse calls in an ignored column, and get an exemption anyway; choose the rows that
+        // count instead.
         reason!("refusals_ignored", column).message(format!(
             "some rows refuse calls in the ignored column {column:?}, and get an exemption anyway; choose the rows that count instead"
         ))
@@ -71,6 +73,7 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
     }
     proposal.warn(&companies, |columns| {
         let column = &columns[0];
+        // Reference: A column that may name the seller is not used, so the exemptions count for every brand.
         reason!("brand_column_unused", column).message(format!(
             "column {column:?} is not used, so these exemptions count for every brand; if it names the seller, read it as the brand"
         ))
@@ -96,6 +99,7 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
     // Consent is given for one number, so a second phone column is not a safe guess.
     let phones = proposal.guessed(|field, _| field == PhoneNumber && is_consent);
     proposal.ask(if phones.len() > 1 { &phones } else { &[] }, |columns| {
+        // Reference: The file has several phone columns; select those that the consent is for.
         reason!("consent_phone_unclear", columns)
             .message(format!("select the phone columns that the consent is for (candidates: {})", columns.join(", ")))
     })
@@ -133,7 +137,10 @@ fn unknown_columns(columns: &[String], has_brand: bool, has_yes_or_no: bool) -> 
         ),
     );
     match has_brand {
+        // Reference: The exemption file has columns whose meaning is unknown; map or ignore each of them.
         true => reason!("unknown_columns", columns).message(message),
+        // Reference: The exemption file has columns whose meaning is unknown, and no brand column; map or ignore each,
+        // and read any seller as the brand.
         false => reason!("unknown_columns_without_brand", columns).message(format!(
             "{message}. If a column names the seller, read it as the brand instead, or each exemption counts for every brand"
         )),
@@ -159,6 +166,7 @@ impl Layout {
 
 pub(super) fn validate(layout: &Layout) -> Result<(), Diagnostic> {
     if layout.indexes(Brand).len() > 1 {
+        // Reference: The file has more than one brand or seller column; ignore all but one.
         return Err(reason!("several_brand_columns")
             .message("the file has more than one brand or seller column; ignore the others"));
     }
@@ -167,6 +175,7 @@ pub(super) fn validate(layout: &Layout) -> Result<(), Diagnostic> {
     if let Some(&index) = layout.select(|field| !may_repeat(field) && layout.indexes(field).len() > 1).last() {
         let message =
             format!("column {:?} has the same meaning as another one; ignore one of them", layout.label(index));
+        // Reference: Two columns have the same meaning; ignore one of them.
         return Err(reason!("duplicate_column").message(message));
     }
     // A refusal needs no date.
@@ -174,11 +183,13 @@ pub(super) fn validate(layout: &Layout) -> Result<(), Diagnostic> {
         || !layout.consent_answers().is_empty()
         || layout.filters.iter().any(|filter| Phrase::new(&filter.column).is_withdrawal());
     if layout.select(Field::is_exemption_date).is_empty() && !can_refuse {
+        // Reference: The exemption file has no column with the date of the purchase, inquiry or consent.
         return Err(reason!("date_column_missing").message(
             "the file needs a purchase_date, inquiry_date or consent_date column, or a since column and a basis",
         ));
     }
     if !layout.has(Since) && (layout.has(Basis) || !layout.formats.basis.is_empty()) {
+        // Reference: A basis or a basis column is given, but the file has no `since` column.
         return Err(reason!("basis_without_date_column").message(
             "a basis or a basis column needs a since column; purchase_date, inquiry_date and consent_date imply their own basis",
         ));

@@ -65,6 +65,7 @@ impl Field {
         let found = fields.find(|field| field.name().replace('_', "") == name.key).or_else(|| kind.field_named(&name));
         found.or((name.key == "phone").then_some(Self::PhoneNumber)).ok_or_else(|| {
             let names = Vec::from_iter(kind.selectable_fields().into_iter().map(Self::name)).join(", ");
+            // Reference: A column mapping names a column or field that does not exist.
             reason!("invalid_column_mapping").message(format!("the field must be one of {names}"))
         })
     }

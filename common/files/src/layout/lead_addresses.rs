@@ -51,6 +51,8 @@ pub(super) fn detect(proposal: &mut Proposal) {
     proposal.note("policies follow each number's area code and the state in", &read);
     proposal.note("these columns may name states, but are not read as the lead's address", &skipped);
     proposal.warn(&unread, |columns| {
+        // Reference: Most values in an address column are not states or ZIP codes, so those rows follow their area
+        // code.
         reason!("address_column_unread").message(format!(
             "most values in these columns are not states or ZIP codes, so those rows follow the area code: {}",
             some_of(&columns)

@@ -166,6 +166,7 @@ impl Layout {
             }
         }
         for filter in &self.filters {
+            // Reference: A row filter names a column that cannot be found.
             self.find(&filter.column).map_err(|error| reason!("invalid_row_filter").message(error))?;
         }
         if self.header_row > MAX_HEADER_ROW {
@@ -186,6 +187,7 @@ impl Layout {
     fn require(&self, field: Field, description: &str) -> Result<(), Diagnostic> {
         // The first row may not be a header, so its cells are not quoted.
         self.position(field).map(drop).ok_or_else(|| {
+            // Reference: The column for a required field cannot be determined; select it by name or position.
             reason!("column_missing", field = field.name())
                 .message(format!("cannot tell which column has the {description}; select it by name or position"))
         })

@@ -40,6 +40,7 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
     pair_with_phones(proposal);
     if let Some(index) = proposal.layout.position(Action) {
         let column = proposal.layout.label(index);
+        // Reference: A column says to add or delete rows; choose the rows that count, or ignore the column.
         return Err(reason!("action_column", column).message(format!(
             "column {column:?} says to add or delete rows; choose the rows that count, or ignore it"
         )));
@@ -189,6 +190,7 @@ fn settle_phone_columns(proposal: &mut Proposal, has_chosen_phones: bool) -> Res
     }
     let columns = proposal.layout.labels(&phones);
     proposal.ask(&doubtful, |_| {
+        // Reference: The phone number column cannot be determined; select it.
         reason!("phone_column_unclear", columns).message(format!(
             "cannot determine the phone number column (candidates: {}); select it",
             columns.join(", ")
@@ -243,6 +245,8 @@ fn assign_stored_fields(proposal: &mut Proposal) {
         let is_date = |sample: &ColumnSample| is_event_date(sample) && !is_customer_data(sample);
         proposal.warn(&proposal.guessed(|field, sample| !field.is_stored() && is_date(sample)), |columns| {
             let column = &columns[0];
+            // Reference: The opt-outs are dated today, although a column may have the date of the request; select it if
+            // it does.
             reason!("date_column_unused", column).message(format!(
                 "these opt-outs are dated today; if column {column:?} has the date of the request, select it"
             ))
@@ -255,6 +259,7 @@ fn warn_about_yes_or_no(proposal: &mut Proposal) {
     let is_open = |field| matches!(field, Unused | NotPhone) || (!is_leads && matches!(field, Objection | Status));
     let columns = proposal.guessed(|field, sample| is_open(field) && sample.is_yes_or_no() && sample.has_yes_and_no());
     proposal.warn(&columns, |columns| {
+        // Reference: A yes/no column is not used to select rows; add a row filter if it should be.
         reason!("yes_no_column_unused", column = columns[0])
             .message(format!("these yes/no columns do not select rows: {}", some_of(&columns)))
     });
@@ -298,6 +303,7 @@ fn finish_list(proposal: &mut Proposal) -> Result<(), Diagnostic> {
         unflagged.into_iter().partition(|&index| proposal.samples[index].is_named(&VOCABULARY.names.organization));
     proposal.set_all(&switchboards, NotPhone);
     proposal.ask(&others, |columns| {
+        // Reference: Other phone columns have their own do-not-call flag, but this one has none; select or ignore it.
         reason!("phone_column_without_flag", column = columns[0]).message(format!(
             "other phone columns have their own do-not-call flag, but {:?} has none; ignore it, or select it to read it in every row",
             columns[0]
@@ -336,6 +342,8 @@ fn finish_leads(proposal: &mut Proposal, options: &Options) -> Result<(), Diagno
         // The column that the user means may have a name that detection does not know.
         let unknown = proposal.guessed(is_answers);
         proposal.ask(&unknown, |columns| {
+            // Reference: No do-not-call column was found; for each candidate, say whether a yes forbids or allows
+            // calls, or ignore it.
             reason!("do_not_call_column_unclear", column = columns[0]).message(format!(
                 "cannot find a do-not-call column; for each of these, say whether a yes forbids or allows calls, or ignore it: {}",
                 some_of(&columns)
@@ -359,6 +367,7 @@ fn finish_leads(proposal: &mut Proposal, options: &Options) -> Result<(), Diagno
     let mut unfiltered = proposal.guessed(|_, _| true);
     unfiltered.retain(|index| flags.contains(index) || (notes.contains(index) && has_marks(&proposal.samples[*index])));
     proposal.warn(&unfiltered, |columns| {
+        // Reference: The file's own do-not-call columns were not applied.
         reason!("do_not_call_column_unused", columns)
             .message(format!("the file's own do-not-call columns were not applied: {}", some_of(&columns)))
     });
@@ -407,6 +416,7 @@ fn finish_removals(proposal: &mut Proposal, options: &Options) -> Result<(), Dia
         }));
     }
     proposal.warn(&proposal.guessed(|_, sample| sample.name.key == "suppressionid"), |_| {
+        // Reference: The removal file is an export of the internal DNC list, so every opt-out in it is removed.
         reason!("removal_file_is_export").message(
             "this file is an export of the internal DNC list, and every opt-out in it is removed; if you meant to keep them, add the file as opt-outs",
         )
@@ -429,6 +439,8 @@ fn find_opt_in_date(proposal: &mut Proposal) -> Result<(), Diagnostic> {
         }
         [] => proposal.warn(&dates, |columns| {
             let column = &columns[0];
+            // Reference: The file removes even the newest opt-outs, although a column may have the date of the opt-in;
+            // select it if it does.
             reason!("opt_in_date_unused", column).message(format!(
                 "this file removes even the newest opt-outs; if column {column:?} has the date of the opt-in, select it"
             ))
@@ -437,6 +449,7 @@ fn find_opt_in_date(proposal: &mut Proposal) -> Result<(), Diagnostic> {
             proposal.set(index, OptedInAt)
         }
         _ => proposal.ask(&opt_ins, |columns| {
+            // Reference: The column with the date of the opt-in cannot be determined; select it.
             reason!("opt_in_date_unclear").message(format!(
                 "a removal allows calls; select the date of the opt-in to calls (candidates: {})",
                 some_of(&columns)
@@ -458,12 +471,16 @@ fn is_customer_data(sample: &ColumnSample) -> bool {
 
 fn customer_file(columns: Vec<String>) -> Diagnostic {
     let column = &columns[0];
+    // Reference: A column suggests that the file lists customers instead of opt-outs; import it as exemptions, or
+    // ignore the column.
     reason!("looks_like_customers", column).message(format!(
         "column {column:?} suggests a list of customers, which belongs in the exemptions; if this is the right file, ignore that column"
     ))
 }
 
 pub(super) fn yes_or_no_error(columns: Vec<String>) -> Diagnostic {
+    // Reference: The file allows calls, and a column may say which rows count; choose the value that counts, or ignore
+    // the column.
     reason!("yes_no_column_undecided", column = columns[0]).message(format!(
         "this file allows calls, and these columns may say which rows count: {}; for each, choose the value that counts, or ignore the column",
         some_of(&columns)
@@ -471,6 +488,7 @@ pub(super) fn yes_or_no_error(columns: Vec<String>) -> Diagnostic {
 }
 
 fn keyword_warning(columns: Vec<String>) -> Diagnostic {
+    // Reference: Only common wording of an objection is recognized in these columns; read them yourself.
     reason!("objections_by_keyword", columns).message(format!(
         "only common wording of an objection is recognized in these columns, so read them: {}",
         some_of(&columns)

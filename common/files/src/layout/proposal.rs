@@ -86,7 +86,8 @@ impl Proposal {
         let parser = layout.phone_parser(options)?;
         if header.names.iter().any(|name| parser.is_phone(name.as_bytes())) {
             return Err(
-                reason!("header_has_number").message("the chosen header row has a phone number, so it is not a header")
+                // Reference: The chosen header row contains a phone number, so it is not a header.
+                reason!("header_has_number").message("the chosen header row has a phone number, so it is not a header"),
             );
         }
         layout.header_row = if header.is_present() { header.lines_above + 1 } else { 0 };
@@ -115,6 +116,7 @@ impl Proposal {
         let above = head.split(|byte| *byte == b'\n').take(proposal.header.lines_above as usize);
         if let count @ 1.. = above.filter(|line| parser.mentions_phone(line)).count() {
             let message = format!("lines above the header that have a phone number and are not read: {count}");
+            // Reference: Lines above the header contain phone numbers, and are not read.
             proposal.warnings.push(reason!("numbers_above_header", count).message(message));
         }
         proposal.apply_choices(options)?;
@@ -141,6 +143,7 @@ impl Proposal {
             let each = || list.split(',').map(all_named).collect::<Result<Vec<_>, _>>().map(|columns| columns.concat());
             let phones: Vec<usize> =
                 layout.find(list).map_or_else(|_| each(), |index| Ok(vec![index])).map_err(|error| {
+                    // Reference: A selected phone column cannot be found in the file.
                     reason!("phone_column_not_found").message(format!("cannot select the phone columns: {error}"))
                 })?;
             chosen.extend(layout.indexes(Field::PhoneNumber).into_iter().map(|index| (index, Field::Ignore)));
@@ -152,6 +155,7 @@ impl Proposal {
             chosen.push((index, Field::parse(layout.kind, &mapping.field)?));
         }
         for name in options.layout.ignored.iter().filter(|name| *name != "*") {
+            // Reference: A column to ignore cannot be found in the file.
             let index = layout.find(name).map_err(|error| reason!("ignored_column_not_found").message(error))?;
             chosen.push((index, Field::Ignore));
         }

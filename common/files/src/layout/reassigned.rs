@@ -44,6 +44,8 @@ pub(super) fn detect(proposal: &mut Proposal) -> Result<(), Diagnostic> {
         let is_answer = matches!(named, Some(Reassigned | NotReassigned)) || (is_vague && sample.any(is_word));
         let has_no = || sample.any(|cell| parse_answer(cell, false).is_some_and(|kind| kind != AnswerKind::Yes));
         if chosen.kind == FileKind::Deactivations && is_answer && chosen.filters.is_empty() && has_no() {
+            // Reference: The deactivation file has answers such as no; import it as answers of the Reassigned Numbers
+            // Database.
             return Err(reason!("answers_in_deactivations")
                 .message("this file has answers such as no, so it is not a deactivation file; import it as answers"));
         }
@@ -64,6 +66,7 @@ pub(super) fn detect(proposal: &mut Proposal) -> Result<(), Diagnostic> {
         proposal.ask(&others, |columns| {
             let message =
                 format!("these columns may have other answers, or say that a query failed: {}", columns.join(", "));
+            // Reference: Another column may have a different answer, or say that the query failed; map or ignore it.
             reason!("answer_may_be_contradicted", column = columns[0]).message(message)
         })?;
     }
@@ -99,11 +102,15 @@ pub(super) fn validate(layout: &Layout) -> Result<(), Diagnostic> {
     let answers =
         Vec::from_iter(layout.columns.iter().filter(|column| matches!(column.field, Reassigned | NotReassigned)));
     let [column] = answers[..] else {
+        // Reference: The column with the answer (yes, no or no_data) cannot be determined; check that this is the
+        // result and not the query.
         return Err(reason!("answer_column_missing").message(
             "cannot tell which column has the answer (yes, no or no_data); is this the query instead of its result?",
         ));
     };
     match meaning_of(&plain_name(&column.name)).filter(|field| *field != column.field) {
+        // Reference: The name of the answer column suggests the opposite meaning; correct the mapping, or rename the
+        // column.
         Some(field) => Err(reason!("answer_column_inverted", field = field.name())
             .message("by its name, the answer column has the opposite meaning; if it does not, rename it")),
         None => Ok(()),

@@ -28,6 +28,7 @@ pub(super) fn propose(head: &[u8], options: &Options) -> Result<Option<Proposal>
         }
         name => match saved.find(|layout| layout.name == name) {
             Some(layout) => named(head, options, layout),
+            // Reference: No layout with this name is saved for this kind of file.
             None => Err(reason!("layout_not_found").message("no layout of this name is saved for this kind of file")),
         },
     }
@@ -61,6 +62,7 @@ fn named(head: &[u8], options: &Options, layout: &Layout) -> Result<Option<Propo
         );
         if names.is_empty() { String::new() } else { format!("; {label}: {}", some_of(&names)) }
     };
+    // Reference: The file's columns differ from those of the saved layout.
     Err(reason!("layout_mismatch", layout = layout.name).message(format!(
         "the columns or their order differ from the saved layout {:?}{}{}",
         layout.name,
@@ -139,6 +141,7 @@ fn automatic(head: &[u8], options: &Options, matches: Vec<(&Layout, Header)>) ->
         1 => format!("the saved layout {names:?} fits this file, but it skips rows or columns or grants consent"),
         _ => format!("several saved layouts fit this file ({names})"),
     };
+    // Reference: A saved layout may fit the file, but was not applied automatically; choose a layout.
     let reason = reason!("layout_not_confirmed", layout = saved.name);
     if !matches!(options.kind, FileKind::OptOuts | FileKind::Leads) {
         return Ok(Some(Proposal { problem: Some(reason.message(format!("{cause}; choose a layout"))), ..detected }));

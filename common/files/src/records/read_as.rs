@@ -57,6 +57,7 @@ impl ReadAs {
         if tables.iter().any(|table| table.selected > 0) {
             Ok(())
         } else {
+            // Reference: No row has the chosen value in the filtered columns; check its spelling.
             Err(reason!("no_matching_rows", columns).message(message))
         }
     }

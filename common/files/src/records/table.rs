@@ -396,27 +396,33 @@ impl Table {
     pub fn finish(mut self) -> ReadAs {
         for (&index, &(line, count)) in &self.filtered_objections {
             let column = self.rules.layout.label(index);
+            // Reference: The row filter skips rows that say not to call, so they get no opt-out.
             self.read_as.warnings.push(reason!("opt_outs_filtered", column, count, line).message(format!(
                 "rows that the row filter skips although they say not to call: {count}, in column {column:?} from line {line}; they get no opt-out until the filter includes them"
             )));
         }
         if let count @ 1.. = self.unclear_answers {
+            // Reference: Rows whose answer is neither yes nor no were skipped, and end no consent.
             self.read_as.warnings.push(reason!("consent_answer_unclear", count).message(format!(
                 "skipped rows whose answer is neither yes nor no: {count}; they end no consent, so write No where they mean that"
             )));
         }
         for (&index, &(line, count)) in &self.doubts {
             let column = self.rules.layout.label(index);
+            // Reference: Some rows grant no consent, because their note may be an objection; read those notes.
             self.read_as.warnings.push(reason!("consent_notes_doubtful", column, count, line).message(format!(
                 "rows that grant no consent, because their note in {column:?} may object: {count}, from line {line}; read them, then revoke their consent, or edit the note or ignore the column"
             )));
         }
         if let count @ 1.. = self.unread_notes {
+            // Reference: Some rows that allow calls have a note, and only common wording of an objection is recognized;
+            // read those notes.
             self.read_as.warnings.push(reason!("notes_unread", count).message(format!(
                 "rows that allow calls and have a note: {count}; only common wording of an objection is recognized, so read the notes"
             )));
         }
         self.read_as.warnings.extend(self.may_lack_flag.then(|| {
+            // Reference: The last row was skipped and may be cut off; check that the file is complete.
             reason!("last_row_skipped")
                 .message("the last row was skipped, and may be truncated: it has an empty last cell and no line ending")
         }));
@@ -424,17 +430,22 @@ impl Table {
             && !self.layout().has(Field::OptedInAt)
             && self.read_as.warnings.iter().all(|warning| warning.code != "opt_in_date_unused")
         {
+            // Reference: The removal file has no opt-in date, so it can also remove the opt-outs of people who have
+            // opted out again.
             self.read_as.warnings.push(reason!("opt_in_date_missing").message(
                 "this file has no opt-in date, so it can also remove the opt-outs of people who have opted out again",
             ));
         }
         if self.read_as.filtered == 0 && self.layout().filters.iter().any(|filter| filter.is_negated) {
+            // Reference: The row filter skipped no row; check its spelling.
             self.read_as
                 .warnings
                 .push(reason!("filter_unused").message("the row filter skipped no row; check its spelling"));
         }
         for (index, (line, count)) in self.mentions {
             let column = self.rules.layout.label(index);
+            // Reference: Some rows mention another phone number, which gets no opt-out; add it if the consumer asked
+            // for that.
             self.read_as.warnings.push(reason!("other_numbers_mentioned", column, count, line).message(format!(
                 "rows that mention another phone number in column {column:?}: {count}, from line {line}; those numbers get no opt-out, so add them if the consumer asked for that"
             )));
@@ -442,10 +453,15 @@ impl Table {
         for (index, (line, count)) in self.objections {
             let column = self.rules.layout.label(index);
             self.read_as.warnings.push(match self.rules.layout.kind {
+                // Reference: Some rows get no exemption, because a column says not to call.
                 FileKind::Exemptions => reason!("rows_marked_do_not_call", column, count)
                     .message(format!("rows that get no exemption, because column {column:?} says not to call: {count}, from line {line}")),
+                // Reference: Some calls are marked as do-not-call, but a call log adds no opt-outs; enter them
+                // separately.
                 FileKind::Calls => reason!("calls_marked_do_not_call", column, count)
                     .message(format!("calls whose {column:?} says not to call again: {count}, from line {line}; a call log adds no opt-outs")),
+                // Reference: Some rows count although their flag does not say so, because another column says not to
+                // call.
                 _ => reason!("flag_overruled", column, count).message(format!(
                     "rows that count although their flag does not say so, because column {column:?} says not to call: {count}, from line {line}"
                 )),

@@ -1,7 +1,7 @@
 //! The results of shard commands. A *suppression* is an opt-out. A list version is *staged* in blocks of 10,000 phone
 //! numbers, and *sealed* when it is complete.
 
-use dnc_diagnostic::{Diagnose, Reason, reason};
+use dnc_diagnostic::Diagnose;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
@@ -118,88 +118,127 @@ pub struct SealSummary {
 }
 
 /// The reason that a shard rejected a command.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error, Diagnose)]
 pub enum ShardRejection {
     /// Blocks were sent for a version that is already complete.
     #[error("this version is sealed and accepts no more data")]
+    #[failure(code = "version_complete")]
     Sealed,
     #[error("this version was discarded")]
+    #[failure(code = "version_discarded")]
     Dropped,
     /// The staged or edited blocks are out of order, out of range, or belong to another shard.
     #[error("a run's blocks must be in order, within its range and in this shard")]
     #[serde(rename = "BadRun")]
+    #[failure(code = "internal")]
     InvalidBlocks,
     #[error("this number belongs to another shard")]
+    #[failure(code = "internal")]
     WrongShard,
     /// The ID belongs to a different request. Treating this one as a retry would silently skip it.
+    ///
+    /// Reference: The request ID or idempotency key was already used for a different request; use a new one for each
+    /// request.
     #[error("this request ID was already used for a different request; use a new ID for each request")]
+    #[failure(code = "request_id_reused")]
     RequestReused,
+    /// Reference: The number already has as many entries in this registry as allowed.
     #[error("a number can have at most {0} entries in a registry")]
+    #[failure(code = "too_many_entries", params(limit = _0))]
     TooManyEntries(u32),
     /// The batch is empty or too large.
     #[error("a command must add 1 to {0} entries")]
     #[serde(rename = "BadBatch")]
+    #[failure(code = "internal")]
     InvalidBatchSize(u32),
     /// The version cannot be dropped, because it is complete or a version being staged depends on it.
     #[error("the version is still needed and cannot be dropped")]
     #[serde(rename = "Kept")]
+    #[failure(code = "version_in_use")]
     VersionInUse,
     /// The request is a retry, but an entry that it added has since been removed.
+    ///
+    /// Reference: The request was already applied, and its entry has since been removed; use a new request ID to add
+    /// the number again.
     #[error(
         "this request was already applied, and its entry has since been removed; to add the number again, use a \
          new request ID"
     )]
     #[serde(rename = "Ended")]
+    #[failure(code = "entry_since_removed")]
     EntryRemoved,
     /// A field exceeds its size limit.
     #[error("a text field, the metadata, the counters or the version list is too long")]
+    #[failure(code = "value_too_long")]
     TooLarge,
     /// The entry's details are not a valid Protobuf message.
     #[error("the details of an entry are malformed")]
     #[serde(rename = "BadDetails")]
+    #[failure(code = "internal")]
     InvalidDetails,
     /// An earlier command gave this version different ancestors.
     #[error("this shard started the version from different parent versions")]
     #[serde(rename = "OtherAncestry")]
+    #[failure(code = "internal")]
     AncestryMismatch,
     /// The version's parent is not sealed on this shard.
     #[error("the parent version is incomplete on this shard")]
+    #[failure(code = "version_incomplete")]
     NoParent,
     /// The exemption is dated on or before the consumer's opt-out.
+    ///
+    /// Reference: The consumer opted out, so the purchase, inquiry or consent must be dated after `date`.
     #[error(
         "the consumer opted out, which ended earlier exemptions: the purchase, inquiry or consent must be dated \
          after {0}, which covers every time zone. If it did follow the opt-out, or the opt-out was a mistake, \
          force this exemption individually"
     )]
+    #[failure(code = "exemption_before_opt_out", params(date = _0.to_string()))]
     OptedOut(Date),
     /// The exemption is dated on or before a revocation of the number's exemptions.
+    ///
+    /// Reference: The number's exemptions were revoked, so the purchase, inquiry or consent must be dated after `date`.
     #[error(
         "this number's exemptions were revoked: the purchase, inquiry or consent must be dated after {0}, which \
          covers every time zone. If it did follow the revocation, or the revocation was a mistake, force this \
          exemption individually"
     )]
+    #[failure(code = "exemption_before_revocation", params(date = _0.to_string()))]
     Revoked(Date),
     /// An exemption in a batch is older than the active one with the same source and basis.
+    ///
+    /// Reference: The exemption was not applied, because a newer one exists for the same source and basis.
     #[error("not applied: a newer exemption, dated {0}, already exists for this source and basis")]
     #[serde(rename = "Later")]
+    #[failure(code = "exemption_superseded", params(date = _0.to_string()))]
     NewerExemption(Date),
     /// The audit journal is not being archived.
     #[error("the audit journal is full: its records are waiting to be archived; see `dnc audit status`")]
+    #[failure(code = "archive_behind")]
     JournalFull,
     /// The compare-and-set on a coordination cell failed.
     #[error("another router changed the value concurrently")]
     #[serde(rename = "Overtaken")]
+    #[failure(code = "concurrent_change")]
     ConcurrentChange,
     /// A previously imported file from the same source withdrew this exemption.
+    ///
+    /// Reference: A newer file withdrew or shortened this exemption; use a later date, or force it.
     #[error(
         "not applied: a newer file withdrew or shortened this exemption, dated {0}. To restore it, use a later date, or force it"
     )]
+    #[failure(code = "exemption_withdrawn", params(date = _0.to_string()))]
     Withdrawn(Date),
+    /// Reference: The tenant's history of imports and scrubs is full.
     #[error("the tenant's history of imports and scrubs is full")]
+    #[failure(code = "history_full")]
     HistoryFull,
+    /// Reference: The number was disconnected and may belong to another person, so the purchase, inquiry or consent
+    /// must be dated after `date`.
     #[error(
         "the number was disconnected, and may belong to another person: the purchase, inquiry or consent must be dated after {0}"
     )]
+    #[failure(code = "exemption_before_disconnection", params(date = _0.to_string()))]
     Disconnected(Date),
 }
 
@@ -210,35 +249,5 @@ impl std::ops::AddAssign for DiffCounts {
         self.added += other.added;
         self.dropped += other.dropped;
         self.unchanged += other.unchanged;
-    }
-}
-
-impl Diagnose for ShardRejection {
-    fn reason(&self) -> Reason {
-        match self {
-            Self::Sealed => reason!("version_complete"),
-            Self::Dropped => reason!("version_discarded"),
-            Self::InvalidBlocks
-            | Self::WrongShard
-            | Self::InvalidBatchSize(..)
-            | Self::InvalidDetails
-            | Self::AncestryMismatch => {
-                reason!("internal")
-            }
-            Self::RequestReused => reason!("request_id_reused"),
-            Self::TooManyEntries(limit) => reason!("too_many_entries", limit),
-            Self::VersionInUse => reason!("version_in_use"),
-            Self::EntryRemoved => reason!("entry_since_removed"),
-            Self::TooLarge => reason!("value_too_long"),
-            Self::NoParent => reason!("version_incomplete"),
-            Self::OptedOut(date) => reason!("exemption_before_opt_out", date = date.to_string()),
-            Self::Revoked(date) => reason!("exemption_before_revocation", date = date.to_string()),
-            Self::NewerExemption(date) => reason!("exemption_superseded", date = date.to_string()),
-            Self::Disconnected(date) => reason!("exemption_before_disconnection", date = date.to_string()),
-            Self::HistoryFull => reason!("history_full"),
-            Self::JournalFull => reason!("archive_behind"),
-            Self::ConcurrentChange => reason!("concurrent_change"),
-            Self::Withdrawn(date) => reason!("exemption_withdrawn", date = date.to_string()),
-        }
     }
 }

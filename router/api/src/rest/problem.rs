@@ -178,6 +178,7 @@ impl Problem {
 
     /// The body does not have the expected media type.
     pub fn wrong_media_type(expected: &str) -> Self {
+        // Reference: The `Content-Type` of the request is not one that the endpoint accepts.
         Self::new(Code::WrongMediaType, reason!("unsupported_media_type"), format!("the body must be {expected}"))
     }
 
@@ -197,6 +198,7 @@ impl Problem {
 
     /// The path or resource does not exist.
     pub fn not_found(detail: impl Into<String>) -> Self {
+        // Reference: The path or resource does not exist.
         Self::new(Code::NotFound, reason!("not_found"), detail)
     }
 
@@ -204,11 +206,13 @@ impl Problem {
     pub fn origin_not_allowed() -> Self {
         let message = "cross-origin writes and event subscriptions are not allowed unless the origin is listed in the \
             router setting `allowed_origins`";
+        // Reference: The request came from a web page whose origin is not in the router's `allowed_origins`.
         Self::new(Code::ForeignPage, reason!("origin_not_allowed"), message)
     }
 
     /// The gate denied the phone call.
     pub fn call_blocked(message: String) -> Self {
+        // Reference: The gate denied the call; do not dial the number.
         Self::new(Code::CallStopped, reason!("call_blocked"), message)
     }
 
@@ -221,6 +225,7 @@ impl Problem {
     pub fn compressed_body() -> Self {
         Self::new(
             Code::WrongMediaType,
+            // Reference: The request is compressed; send it uncompressed.
             reason!("unsupported_encoding"),
             "the body must be sent uncompressed, without a Content-Encoding",
         )
@@ -230,6 +235,7 @@ impl Problem {
     pub fn method_not_allowed() -> Self {
         Self::new(
             Code::WrongMethod,
+            // Reference: The path does not support this HTTP method; see the `Allow` header.
             reason!("method_not_allowed"),
             "this path does not support the method; see the Allow header",
         )
@@ -288,6 +294,8 @@ impl Problem {
             StatusCode::SERVICE_UNAVAILABLE => Code::Unavailable,
             _ => Code::Fault,
         };
+        // Reference: The cause has no code, for example because a router of release 0.3 or earlier reported it; read
+        // the message.
         Self::new(code, reason!("unspecified"), "the request could not be processed")
     }
 

@@ -97,14 +97,17 @@ fn answers(result: &PackedResult, with_warnings: bool) -> (Vec<v1::PackedAnswer>
 fn warnings(evaluation: &Evaluation, consent: Option<&v1::ConsentCheck>) -> Vec<Diagnostic> {
     let consent = consent.filter(|consent| !consent.allowed && evaluation.verdict.before_policies() == Verdict::Clear);
     let consent = consent.map(|v1::ConsentCheck { required, rule, technology, .. }| match technology.as_str() {
+        // Reference: The kind of call is not stated, and it may need consent that is not on record.
         "" => reason!("no_consent_if_automated").message(format!(
             "the kind of call is not stated, and it may need {required} consent, which is not on record ({rule})"
         )),
         _ => {
+            // Reference: The consent that this kind of call needs is not on record.
             reason!("no_consent").message(format!("the call needs {required} consent, which is not on record ({rule})"))
         }
     });
     let attempts = evaluation.attempts.iter().filter(|result| result.denial.is_some());
+    // Reference: The number has reached a limit on call attempts, or its count is not known.
     let attempts = attempts.map(|result| reason!("attempt_limit").message(result.to_string()));
     evaluation.state_rules.iter().flat_map(|result| result.findings.clone()).chain(consent).chain(attempts).collect()
 }

@@ -3,14 +3,14 @@
 
 use std::time::Duration;
 
-use dnc_core::base::failure::{Failure, FailureKind, InvalidField, MAX_ID_BYTES};
+use dnc_core::base::failure::{Failure, InvalidField, MAX_ID_BYTES};
 use dnc_core::base::ids::TenantId;
 use dnc_core::catalog::tenant::{DEFAULT_TENANT, DEFAULT_TENANT_ID};
-use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_meta_client::CatalogSnapshot;
 use dnc_proto::endpoint::Endpoint;
 use uuid::Uuid;
 
+use crate::authentication::RESTORE_RETRY_DELAY;
 use crate::{AuthError, Overloaded, PeerState};
 
 /// The API that received a request.
@@ -58,100 +58,65 @@ pub struct RequestHead<'a> {
 }
 
 /// Why the pipeline gave no result.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, Failure)]
 pub enum Rejection {
     /// The key is missing, invalid, revoked or over its rate limit, or lacks the permission.
     #[error(transparent)]
+    #[failure(transparent)]
     Auth(#[from] AuthError),
     /// No admission slot is free.
     #[error(transparent)]
+    #[failure(transparent)]
     Overloaded(#[from] Overloaded),
     /// The request's tenant is missing, unknown or suspended.
     #[error(transparent)]
+    #[failure(transparent)]
     Tenant(#[from] TenantError),
     /// The request alone would need more memory than a request may use.
     #[error(transparent)]
+    #[failure(transparent)]
     TooLarge(#[from] RequestTooLarge),
     #[error(transparent)]
+    #[failure(transparent)]
     Invalid(#[from] InvalidField),
 }
 
 /// A request that has too many items or bytes to be decoded.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+///
+/// Reference: The request has so many items that it needs more memory than allowed; split it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error, Failure)]
 #[error(
     "the request has too many items to decode within the router's max_request_memory_bytes; split it into smaller requests"
 )]
+#[failure(kind = Invalid, code = "too_many_items")]
 pub struct RequestTooLarge;
 
-impl Failure for RequestTooLarge {
-    fn kind(&self) -> FailureKind {
-        FailureKind::Invalid
-    }
-}
-
 /// Why a request's tenant cannot be served.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error, Failure)]
 pub enum TenantError {
     #[error("no tenant has this name")]
+    #[failure(kind = NotFound, code = "tenant_not_found")]
     NotFound,
     #[error("this router has not loaded the tenants yet; retry shortly")]
+    #[failure(kind = Unavailable, code = "not_ready")]
     NotReady,
     #[error("this tenant is unknown, but the cluster's restore from a backup is not finished; retry later")]
+    #[failure(kind = Unavailable, code = "restore_pending", retry_after = RESTORE_RETRY_DELAY)]
     AwaitingRestore,
+    /// Reference: The cluster requires each request to name its tenant; send `x-dnc-tenant`, or use a tenant's API key.
     #[error(
         "this cluster requires every request to name its tenant; send the header x-dnc-tenant, or use a tenant's \
          API key"
     )]
+    #[failure(kind = Invalid, code = "tenant_required")]
     Missing,
+    /// Reference: The tenant is suspended, and can only record opt-outs, revocations and calls; contact the cluster's
+    /// administrator.
     #[error(
         "this tenant is suspended and can only record opt-outs, revocations and calls; contact the cluster's administrator"
     )]
+    #[failure(kind = Forbidden, code = "tenant_suspended")]
     Suspended,
-}
-
-// === impl Failure for TenantError ===
-
-impl Failure for TenantError {
-    fn kind(&self) -> FailureKind {
-        match self {
-            TenantError::NotFound => FailureKind::NotFound,
-            TenantError::NotReady | TenantError::AwaitingRestore => FailureKind::Unavailable,
-            TenantError::Missing => FailureKind::Invalid,
-            TenantError::Suspended => FailureKind::Forbidden,
-        }
-    }
-
-    fn retry_after(&self) -> Option<Duration> {
-        (*self == TenantError::AwaitingRestore).then_some(crate::authentication::RESTORE_RETRY_DELAY)
-    }
-}
-
-// === impl Failure for Rejection ===
-
-impl Rejection {
-    fn cause(&self) -> &dyn Failure {
-        match self {
-            Self::Auth(error) => error,
-            Self::Overloaded(error) => error,
-            Self::Tenant(error) => error,
-            Self::Invalid(error) => error,
-            Self::TooLarge(error) => error,
-        }
-    }
-}
-
-impl Failure for Rejection {
-    fn kind(&self) -> FailureKind {
-        self.cause().kind()
-    }
-
-    fn retry_after(&self) -> Option<Duration> {
-        self.cause().retry_after()
-    }
-
-    fn invalid_field(&self) -> Option<&InvalidField> {
-        self.cause().invalid_field()
-    }
 }
 
 // === impl Api ===
@@ -199,36 +164,6 @@ pub fn request_id(given: Option<&[u8]>) -> String {
         .filter(|id| id.iter().all(u8::is_ascii_graphic))
         .and_then(|id| std::str::from_utf8(id).ok())
         .map_or_else(|| Uuid::now_v7().to_string(), str::to_owned)
-}
-
-impl Diagnose for RequestTooLarge {
-    fn reason(&self) -> Reason {
-        reason!("too_many_items")
-    }
-}
-
-impl Diagnose for TenantError {
-    fn reason(&self) -> Reason {
-        match self {
-            Self::NotFound => reason!("tenant_not_found"),
-            Self::NotReady => reason!("not_ready"),
-            Self::AwaitingRestore => reason!("restore_pending"),
-            Self::Missing => reason!("tenant_required"),
-            Self::Suspended => reason!("tenant_suspended"),
-        }
-    }
-}
-
-impl Diagnose for Rejection {
-    fn reason(&self) -> Reason {
-        match self {
-            Self::Auth(error) => error.reason(),
-            Self::Overloaded(error) => error.reason(),
-            Self::Tenant(error) => error.reason(),
-            Self::TooLarge(error) => error.reason(),
-            Self::Invalid(error) => error.reason(),
-        }
-    }
 }
 
 #[cfg(test)]

@@ -2,38 +2,34 @@
 
 use std::time::Duration;
 
-use dnc_core::base::failure::{Failure, FailureKind};
-use dnc_diagnostic::{Diagnose, Reason, reason};
+use dnc_core::base::failure::Failure;
 
 /// The size of a message prefix in bytes: the compression flag and the length.
 pub const PREFIX_LEN: usize = 5;
 
 /// Why a request message could not be read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error, Failure)]
 pub enum MessageError {
     /// The data ends before a complete message.
+    ///
+    /// Reference: The request cannot be parsed, or lacks a required part.
     #[error("the request has no message")]
+    #[failure(kind = Invalid, code = "malformed_request")]
     Missing,
     #[error("the message is compressed, but the request has no grpc-encoding header")]
+    // The gRPC compression specification requires INTERNAL.
+    #[failure(kind = Internal, code = "malformed_request")]
     Compressed,
     /// The message exceeds this limit in bytes.
+    ///
+    /// Reference: The request body or gRPC message is larger than the limit in bytes.
     #[error("the message is longer than {0} bytes; check the size of phone_number or numbers, and of the IDs")]
+    #[failure(kind = Invalid, code = "body_too_large", params(limit = _0))]
     TooLong(usize),
     /// The bytes do not decode as the method's request.
     #[error("the message is not a valid request for this method")]
+    #[failure(kind = Invalid, code = "malformed_request")]
     Malformed,
-}
-
-// === impl Failure for MessageError ===
-
-impl Failure for MessageError {
-    fn kind(&self) -> FailureKind {
-        match self {
-            // The gRPC compression specification requires INTERNAL.
-            MessageError::Compressed => FailureKind::Internal,
-            _ => FailureKind::Invalid,
-        }
-    }
 }
 
 /// Returns the first message in `data`, of at most `max` bytes. The next one starts at [`PREFIX_LEN`] plus its length.
@@ -76,15 +72,6 @@ pub fn parse_timeout(text: &str) -> Option<Duration> {
         'n' => Duration::from_nanos(value),
         _ => return None,
     })
-}
-
-impl Diagnose for MessageError {
-    fn reason(&self) -> Reason {
-        match self {
-            Self::Missing | Self::Compressed | Self::Malformed => reason!("malformed_request"),
-            Self::TooLong(limit) => reason!("body_too_large", limit),
-        }
-    }
 }
 
 #[cfg(test)]

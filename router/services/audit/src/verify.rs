@@ -175,6 +175,7 @@ impl Verifier<'_> {
             .filter(|witness| witnessed.as_ref().and_then(|checkpoint| checkpoint.witnessed_by(witness)).is_none())
         {
             self.add_fault(
+                // Reference: The audit log's witnessed checkpoint lacks the signature of a configured witness.
                 reason!("audit_witness_signature_missing", witness = witness.name()),
                 format!("{WITNESSED_FILE} is not signed by the witness {}", witness.name()),
             );
@@ -187,12 +188,14 @@ impl Verifier<'_> {
         }
         if edge.tree() != tree {
             self.add_fault(
+                // Reference: The audit log's entries do not match its signed checkpoint.
                 reason!("audit_checkpoint_mismatch"),
                 "the log's entries do not match its signed checkpoint".into(),
             );
         }
         if let Some(longer) = earlier.first().filter(|longer| longer.size > tree.size) {
             self.add_fault(
+                // Reference: The archive is an older copy of the audit log, with fewer entries than were signed.
                 reason!("audit_log_older_copy", entries = tree.size, signed = longer.size),
                 format!(
                     "this is an older copy of the log: it has {} entries, but {} were signed",
@@ -215,6 +218,7 @@ impl Verifier<'_> {
             for segment in self.archive.segments_with_files(&tenant).await? {
                 if self.archive.is_segment_corrupt(&tenant, &segment).await? {
                     self.add_fault(
+                        // Reference: An index file of the audit archive or its key is corrupt; rebuild the index.
                         reason!("audit_index_corrupt", file = segment.path(&tenant)),
                         format!("{} or its key is corrupt; rebuild the index", segment.path(&tenant)),
                     );
@@ -236,6 +240,7 @@ impl Verifier<'_> {
             while let Some(signed) = earlier.pop_if(|signed| signed.size <= index + 1) {
                 if signed.size > 0 && signed != edge.tree() {
                     self.add_fault(
+                        // Reference: The audit log does not start with the entries that were signed earlier.
                         reason!("audit_log_rewritten", signed = signed.size),
                         format!("the log does not start with the {} entries that were signed earlier", signed.size),
                     );
@@ -250,6 +255,7 @@ impl Verifier<'_> {
                 }
                 Some(other) => events.push((index, other)),
                 None => self.add_fault(
+                    // Reference: An entry of the audit log cannot be read.
                     reason!("audit_entry_unreadable", index),
                     format!("entry {index} of the log cannot be read"),
                 ),
@@ -309,6 +315,7 @@ impl Verifier<'_> {
             self.report.erased_records += erased.unwrap_or(logged);
             if let Some(erased) = erased.filter(|erased| *erased > logged) {
                 self.add_fault(
+                    // Reference: A block of the audit log has more erased records than the log accounts for.
                     reason!("audit_erasure_not_logged", block = index, erased, logged),
                     format!("block {index} has {erased} erased records, but the log accounts for only {logged}"),
                 );
@@ -316,6 +323,7 @@ impl Verifier<'_> {
                 && self.is_still_readable(&log, index, erased.is_some_and(|erased| erased < logged)).await?
             {
                 self.add_fault(
+                    // Reference: Erased audit records are still readable; erase the phone number again.
                     reason!("audit_erasure_incomplete", block = index),
                     format!("erased records in block {index} are still readable; erase the phone number again"),
                 );
@@ -373,6 +381,7 @@ impl Verifier<'_> {
         let stored = self.archive.storage.read_required(&path).await;
         if self.catch_corruption(stored)?.is_some_and(|stored| stored != bytes) {
             self.add_fault(
+                // Reference: A file of the audit archive does not match the log's entries.
                 reason!("audit_file_mismatch", file = path),
                 format!("{path} does not match the log's entries"),
             );
@@ -386,6 +395,7 @@ impl Verifier<'_> {
             (&self.archive.storage, path.rsplit_once('/').expect("a partial tile's path ends with its width"));
         let widths = storage.list(dir).await?;
         if !widths.iter().any(|other| other == width) && storage.read(dir.trim_end_matches(".p")).await?.is_none() {
+            // Reference: A file of the audit log is missing from the archive; restore it from a copy.
             self.add_fault(reason!("audit_file_missing", file = path), format!("{path} is missing"));
         }
         for other in widths {
@@ -432,12 +442,14 @@ async fn verify_block(
     let path = name.path();
     let Some(file) = archive.storage.read(&path).await? else {
         return Ok(BlockStatus::Missing(
+            // Reference: A block of audit records is missing from the archive; restore it from a copy.
             reason!("audit_block_missing", file = path, count = 1).message(format!("{path} is missing")),
         ));
     };
     let mut key = None;
     if let Some(generations) = keys {
         let Some(newest) = generations.last() else {
+            // Reference: The encryption key of a block of audit records is missing; restore it from a copy.
             let missing = reason!("audit_block_key_missing", file = path, count = 1);
             return Ok(BlockStatus::Missing(missing.message(format!("the key of {path} is missing"))));
         };

@@ -59,6 +59,8 @@ pub fn ensure_not_copy_of_stopped(backup: &Manifest, backups: &[Manifest], catal
     };
     let stopped = other_stopped(backup, catalog).into_iter().find(is_original);
     let Some(cluster_id) = original_of(backup, backups).and(stopped) else { return Ok(()) };
+    // Reference: The backup is of a staging copy, which lacks the original's opt-outs; restore the original for real
+    // calls.
     Err(Error::NoSuitableBackup(reason!("backup_is_of_copy", cluster_id).message(format!(
         "cluster {} is a staging copy, and lacks the opt-outs of cluster {cluster_id}, which has stopped too; for real calls, \
          restore that one into an empty cluster, and for staging, restore this one as a copy",
@@ -74,6 +76,7 @@ pub fn other_awaited(backup: &Manifest, catalog: &Catalog) -> Option<Diagnostic>
          them, do not confirm, and restore it into a new cluster",
         cluster_ids.join(", ")
     );
+    // Reference: The location also has backups of other clusters, whose opt-outs were not restored.
     (!cluster_ids.is_empty()).then(|| reason!("other_clusters_not_restored", cluster_ids).message(message))
 }
 
@@ -128,6 +131,7 @@ fn infer_cluster(backups: &[Manifest], catalog: &Catalog) -> Result<String, Erro
         none if none.is_empty() => {
             reason!("no_suitable_backup").message("this location has no complete backup of another cluster")
         }
+        // Reference: The location has backups of several clusters; choose the one to restore.
         all => reason!("backup_cluster_ambiguous", cluster_ids = Vec::from_iter(&candidates))
             .message(format!("choose the cluster to restore; this location has backups of {all}")),
     }))

@@ -51,10 +51,12 @@ fn parse_target(request: &v1::RestoreBackupRequest) -> Result<RestoreTarget, Inv
     let invalid_time =
         || InvalidField::new("until", "must be a time with its offset, such as 2026-12-20T14:30:00-05:00");
     if request.replaces && request.copy {
+        // Reference: The field cannot be combined with another field or value of the request.
         return Err(InvalidField::new("copy", "cannot be combined with replaces").with_code("conflicting_fields"));
     }
     match (request.latest, request.until.as_str()) {
         (false, "") if request.name.is_empty() => {
+            // Reference: The request must have one of several alternative fields, which the message names.
             Err(InvalidField::new("name", "is required without latest or until").with_code("missing_alternative"))
         }
         (false, "") => Ok(RestoreTarget::Backup),
@@ -92,6 +94,8 @@ impl RestorePlan {
         let awaited_warning = choose::other_awaited(&manifest, current);
         let successor_warning =
             choose::successor(&backups, &manifest.cluster_id).filter(|id| !is_known(id)).map(|id| {
+                // Reference: Another cluster replaced the backup's cluster, and its opt-outs are not restored; if that
+                // is the one you lost, restore it instead.
                 reason!("successor_not_restored", cluster_id = id).message(format!(
                     "cluster {id} replaced this backup's cluster, and its opt-outs are NOT restored; if it is the \
                  cluster that you lost, do not confirm, and restore it into a new cluster"
@@ -137,6 +141,8 @@ impl RestorePlan {
             backups,
         };
         if plan.complete_through_ms > now_ms().saturating_add(MAX_CLOCK_SKEW_MS) {
+            // Reference: The backup is dated in the future, so changes may be missing from earlier than the reported
+            // time.
             plan.warnings.push(reason!("clock_was_ahead").message(
                 "the backup is dated in the future, so the old cluster's clock was ahead, or this one's is behind; \
                  changes may be missing from earlier than the reported time, by as much",
@@ -147,12 +153,14 @@ impl RestorePlan {
         let mut webhooks = plan.catalog.tenants.iter().flat_map(|tenant| tenant.webhooks.values());
         if webhooks.any(|webhook| matches!(webhook.direction, Direction::Outbound(_))) {
             plan.catalog_warnings.push(
+                // Reference: Outbound webhooks are paused after a restore; take over, or resume each one.
                 reason!("webhooks_paused")
                     .message("outbound webhooks are paused after a restore; take over, or resume each"),
             );
         }
         if request.with_keys && plan.catalog.keys.is_none() {
             plan.warnings.push(
+                // Reference: The backup is from a release that did not back up API keys; create new ones.
                 reason!("keys_not_restored")
                     .message("this backup is from a release that did not back up API keys; create new ones"),
             );
@@ -198,6 +206,7 @@ impl RestorePlan {
             *more = "and more (see dnc doctor)".into();
         }
         if !stages.is_empty() {
+            // Reference: Some registries were restored at a rollout stage, and are not enforced; enforce them.
             self.catalog_warnings.push(reason!("rollouts_restored").message(format!(
                 "these registries are restored at a rollout stage, not enforced: {}; enforce them",
                 stages.join(", ")
@@ -226,6 +235,8 @@ fn missing_list_warning(registry: &Registry, metadata: &ContentSummary) -> Diagn
         0 => String::new(),
         count => format!(", and add the {count} numbers that were added by hand again"),
     };
+    // Reference: A registry's list is not in the backup location, so the numbers that it covered are UNKNOWN; load it
+    // again.
     reason!("list_not_restored", registry = name).message(format!(
         "the list of registry {name} is not in the backup location, so the numbers that it covered are UNKNOWN; \
          load it again{added}"

@@ -147,6 +147,8 @@ pub async fn with_change_log(store: &BackupStore, name: &str, progress: &Progres
             )));
         }
         Err(Error::MissingKey(key) | Error::MissingLogKey { key, .. }) if store.encryption_key_name().is_empty() => {
+            // Reference: The backup's checksums match, but the router lacks its key, so the encrypted content was not
+            // verified.
             result.diagnostics.push(reason!("backup_not_decrypted", key).message(format!(
                 "the checksums match, but this router does not have key {key}, so what it encrypts was NOT decrypted \
                  and the change log was not verified; a restore needs that key"

@@ -197,6 +197,7 @@ impl Period {
     pub fn unfinished_note(&self) -> Option<Diagnostic> {
         let id = self.corrections.unfinished_logs().next()?.to_string();
         Some(
+            // Reference: A call log import is still running or was interrupted, so calls may be missing.
             reason!("call_log_unfinished", id)
                 .message(format!("call log import {id} is still running or was interrupted, so calls may be missing")),
         )
@@ -209,6 +210,8 @@ impl Period {
 
     pub fn earlier_requests_note(&self) -> Option<Diagnostic> {
         self.lacks_earlier_requests().then(|| {
+            // Reference: The system ran before this audit log, and no one has confirmed that the do-not-call requests
+            // of that time were entered.
             reason!("earlier_requests_unconfirmed").message(
                 "the system ran before this audit log, and no one has confirmed that the do-not-call requests of that time were entered",
             )
@@ -233,6 +236,8 @@ impl Period {
             self.coverage.unlogged.iter().filter(|span| overlaps(**span, &self.times)).take(10).map(|span| {
                 let [from, until] = span.map(|ms| format_rfc3339(ms / 1_000 * 1_000));
                 let part = if span[0] == 0 { format!("before {until}") } else { format!("from {from} to {until}") };
+                // Reference: The system ran without this audit log for a part of the period, so the calls and checks of
+                // that time are missing.
                 reason!("period_not_logged", until).message(format!(
                     "the system ran without this audit log {part}, so calls and checks of that time are missing"
                 ))
@@ -240,6 +245,7 @@ impl Period {
         let (mut notes, start) = (Vec::from_iter(unlogged), self.coverage.started_at());
         if notes.is_empty() && self.chosen_start_ms.unwrap_or(*self.times.end()) < self.coverage.start_ms {
             notes.push(
+                // Reference: The audit log starts after the start of the period.
                 reason!("period_before_log", start)
                     .message(format!("the audit log starts at {start}, after the start of the period")),
             );

@@ -111,6 +111,7 @@ pub fn read(
     .remove(0);
     if options.replaced_source.is_some() && table.layout.select(Field::is_exemption_date).is_empty() {
         let message = "this file has only refusals, so it cannot replace a source; import it without replacing";
+        // Reference: The file has only refusals, so it cannot replace a source; import it without replacing.
         return Err(reason!("refusals_cannot_replace").message(message).into());
     }
     let (times, mut notes) = (times.unwrap_or_default(), table.diagnostics());
@@ -134,6 +135,7 @@ pub fn read(
     })?;
     if undated > 0 {
         notes.push(
+            // Reference: Rows that have only a placeholder date, such as 1970-01-01, were skipped.
             reason!("rows_without_date", count = undated).message(format!(
                 "rows skipped because they have only a placeholder date, such as 1970-01-01: {undated}"
             )),
@@ -144,6 +146,7 @@ pub fn read(
     let (expired, rows): (Vec<ExemptionRow>, Vec<ExemptionRow>) = all.into_iter().partition(|row| row.is_expired);
     let (count, (lines, causes)) = (tally.rejected, tally.describe_invalid());
     let is_rejected = count > 0 && (!options.partial || (rows.is_empty() && refusals.is_empty()));
+    // Reference: The exemption file has invalid rows, so it was rejected; fix them, or choose to skip them.
     let error = is_rejected.then(|| reason!("invalid_exemption_rows", count, causes).message(lines)).or(conflict);
     // A file with only a header is valid (no new exemptions), unless it would withdraw all of a source's exemptions.
     let may_be_empty = options.replaced_source.is_none() && undated == 0;
@@ -153,6 +156,7 @@ pub fn read(
     });
     if !expired.is_empty() {
         notes.push(
+            // Reference: Some rows have already expired, and are treated as absent.
             reason!("rows_expired", count = expired.len())
                 .message(format!("rows that have expired and are treated as absent: {}", expired.len())),
         );
@@ -164,6 +168,7 @@ pub fn read(
         !row.basis.is_consent() && row.since.saturating_add(i64::from(months).months()) <= options.today
     };
     if let count @ 1.. = rows.iter().filter(has_lapsed).count() {
+        // Reference: Some purchases or inquiries are too old to override the National DNC Registry.
         notes.push(reason!("relationships_lapsed", count).message(format!(
             "purchases older than {purchase} months and inquiries older than {inquiry}, which do not override the National DNC Registry: {count}"
         )));
@@ -173,6 +178,8 @@ pub fn read(
         row.basis.is_consent() && !purpose.is_empty() && !purpose.contains("marketing") && !excludes_marketing(&purpose)
     };
     if let count @ 1.. = rows.iter().filter(is_unclear).count() {
+        // Reference: The purpose of some consents is read as what may be marketed; write `informational` for those that
+        // allow no marketing.
         notes.push(reason!("purpose_read_as_marketing", count).message(format!(
             "consents whose purpose is read as the goods or services that may be marketed: {count}; write informational for those that allow no marketing"
         )));
@@ -180,6 +187,7 @@ pub fn read(
     let unbranded = rows.iter().filter(|row| row.brand().is_empty()).count();
     if unbranded > 0 && unbranded < rows.len() {
         notes.push(
+            // Reference: Some rows name no brand or seller, and count for every brand.
             reason!("rows_without_brand", count = unbranded)
                 .message(format!("rows that name no brand or seller, and count for every brand: {unbranded}")),
         );
@@ -213,6 +221,7 @@ fn keep_latest(mut rows: Vec<ExemptionRow>) -> (Vec<ExemptionRow>, Option<Diagno
     });
     rows.sort_by_key(|row| row.line);
     let conflict = |(first, second)| {
+        // Reference: Two rows are duplicates with different expiration times; delete one.
         reason!("conflicting_rows", line = first, other_line = second)
             .message(format!("lines {first} and {second} are duplicates with different expires_at; delete one"))
     };
@@ -254,6 +263,7 @@ fn parse_record(record: &Record, times: &TimeParser, options: &ReadOptions) -> R
         notes: value(Field::Notes),
         granted_by: value(Field::GrantedBy),
         source: value(Field::Source),
+        // Reference: A value in the row is not valid for its field, and the message names it.
         open_contract: record
             .is_yes(Field::OpenContract)
             .ok_or_else(|| reason!("invalid_row").message("open_contract must be yes or no"))?,
@@ -274,11 +284,13 @@ fn parse_record(record: &Record, times: &TimeParser, options: &ReadOptions) -> R
     };
     let dates = Vec::from_iter(record.values().filter_map(|(column, date)| Some((basis_of(column.field)?, date))));
     if dates.is_empty() {
+        // Reference: The row has no date of a purchase, inquiry or consent.
         return Err(reason!("date_missing").message("the date is missing"));
     }
     if let Some(replaced_source) = &options.replaced_source {
         let source = std::mem::take(&mut grant.source);
         if !source.is_empty() && !is_same_source(&source, replaced_source) {
+            // Reference: The row names a different source than the one being replaced.
             return Err(reason!("other_source").message(format!(
                 "the source column must be empty or {replaced_source:?}, the source being replaced"
             )));
@@ -286,6 +298,7 @@ fn parse_record(record: &Record, times: &TimeParser, options: &ReadOptions) -> R
     }
     let is_expired = grant.expires_at.parse::<Timestamp>().is_ok_and(|expiry| expiry <= options.expiry_cutoff);
     if is_expired && options.replaced_source.is_none() {
+        // Reference: The row's expiration time is past or within 1 hour; to end an exemption, revoke it instead.
         return Err(reason!("exemption_expired").message(
             "expires_at is past or within 1 hour; to end an existing exemption, revoke it, or import a file that \
              replaces its source",
@@ -310,6 +323,7 @@ fn parse_record(record: &Record, times: &TimeParser, options: &ReadOptions) -> R
             return Err(reason!("date_in_future").message("the date is in the future"));
         }
         if basis.is_empty() {
+            // Reference: The row's date has no basis, such as purchase, inquiry or consent.
             return Err(reason!("basis_missing").message("the date has no basis, such as purchase, inquiry or consent"));
         }
         for number in &record.numbers {

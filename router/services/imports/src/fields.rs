@@ -112,6 +112,7 @@ impl FieldMapper {
         let lacks_zone =
             |text: &String| !text.ends_with("00:00:00") && self.times.instant(text) == Err(LineError::TimeZoneMissing);
         if self.dates.keys().any(lacks_zone) {
+            // Reference: The request times have no time zone, and are read as UTC; choose the zone if they are local.
             warnings.push(reason!("request_times_in_utc").message(
                 "request times have no time zone, and are read as UTC; if they are local, choose the zone, or earlier calls can be reported as violations",
             ));
@@ -119,6 +120,8 @@ impl FieldMapper {
         let count: u64 =
             self.dates.iter().filter(|(text, _)| self.request_date(text).is_none()).map(|(_, count)| count).sum();
         if count > 0 {
+            // Reference: Some request dates are invalid, ambiguous or in the future, so those opt-outs are dated today;
+            // use YYYY-MM-DD.
             warnings.push(reason!("request_dates_invalid", count).message(format!(
                 "{count} request dates are invalid, in the future, or ambiguous in day and month, so these opt-outs are \
                  dated today and keep the text in the custom field {UNPARSED_DATE_KEY}; use YYYY-MM-DD"

@@ -104,6 +104,7 @@ pub(super) fn scan(
         notes.extend(fields.finish_scan(&tables[0].layout.formats)?);
     }
     let (count, (lines, causes)) = (tally.rejected, tally.describe_invalid());
+    // Reference: The file has invalid rows, so nothing was sent; fix them, or choose to skip them.
     let error = reason!("invalid_opt_out_rows", count, causes)
         .message(format!("nothing was sent; fix the invalid lines, or choose to skip them: {lines}"));
     Ok(ScanReport { numbers, invalid: count, error: (count > 0).then_some(error), max_row_bytes, tables, notes })

@@ -134,6 +134,8 @@ impl Withdrawals {
     pub fn rejection(&self, error: &Diagnostic) -> Diagnostic {
         match self.count() {
             0 => error.reason().message(format!("nothing was sent: {error}")),
+            // Reference: The file was rejected, so the exemptions that it withdraws are still in force; fix it, or
+            // apply only the withdrawals.
             count => reason!("withdrawals_not_applied", count, causes = error.codes()).message(format!(
                 "nothing was sent: {error}\nWARNING: {} exemptions that this file withdraws are STILL IN FORCE, so those \
                  numbers can still be CLEAR. If the file is complete, apply only the withdrawals",
@@ -209,6 +211,8 @@ impl Withdrawals {
 
 /// Converts a warning from [`Withdrawals::safety_warning`] to the error that rejects the file.
 pub fn safety_error(warning: String) -> Diagnostic {
+    // Reference: The file would change the source's exemptions far more than usual, or the source may be misspelled;
+    // force the import if this is intended.
     reason!("replacement_suspicious").message(format!("{warning}; force the import if this is intended"))
 }
 

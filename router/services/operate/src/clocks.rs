@@ -45,6 +45,8 @@ pub fn unconfirmed_jump(catalog: &Catalog, now_ms: u64) -> Option<Problem> {
         [catalog.clock_jump_from(now_ms)?, now_ms].map(|ms| dnc_clock::format_rfc3339(ms / 1_000 * 1_000));
     Some(Problem {
         severity: Severity::Notice,
+        // Reference: The cluster's clock jumped ahead or the cluster was down for long, so nothing expires; correct the
+        // clock, or confirm the date.
         diagnostic: reason!("clock_jumped", from = trusted, to = now).message(format!(
             "the cluster's clock jumped from {trusted} to {now}, or the cluster was down that long; opt-outs and audit records do not expire"
         )),
@@ -78,6 +80,7 @@ impl ClusterAdmin {
 fn skew_problem(process: &str, offset: ClockOffset) -> Problem {
     Problem {
         severity: Severity::Degraded,
+        // Reference: The clock of a process differs from the cluster's; synchronize it with NTP.
         diagnostic: reason!("clock_skew").message(format!(
             "the clock of {process} is {offset}; list ages are computed from the cluster clock instead"
         )),

@@ -75,6 +75,7 @@ fn shards_not_placed(snapshot: &ClusterSnapshot) -> Problem {
     let joined = snapshot.catalog.nodes.len();
     let diagnostic = match &snapshot.catalog.bootstrap {
         None => reason!("not_ready").message("this router has no cluster metadata yet"),
+        // Reference: The shards are not assigned yet, because not all initial nodes have joined; start them.
         Some(config) => reason!("shards_not_placed")
             .message(format!("the shards are not placed: {joined} of {} nodes have joined", config.initial_nodes)),
     };
@@ -114,6 +115,7 @@ fn shard_problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
     if !vacant.is_empty() {
         problems.push(Problem {
             severity: Severity::Degraded,
+            // Reference: A recovery left some shards with too few replicas; wait for them to be rebuilt, or add nodes.
             diagnostic: reason!("under_replicated", shards = vacant)
                 .message(format!("recovery without a quorum left {} under-replicated", format_shards(&vacant))),
             advice: "wait for the replicas to be rebuilt automatically; if no plan is running, add nodes".into(),
@@ -122,6 +124,7 @@ fn shard_problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
     if !leaderless.is_empty() {
         problems.push(Problem {
             severity: Severity::Down,
+            // Reference: Some shards have no leader, so opt-outs for their numbers are delayed.
             diagnostic: reason!("no_leader", shards = leaderless).message(format!(
                 "no leader for {}: opt-outs for the affected numbers are delayed",
                 format_shards(&leaderless)
@@ -144,6 +147,8 @@ fn stalled_plan(snapshot: &ClusterSnapshot) -> Option<Problem> {
     let first = nodes.first()?;
     Some(Problem {
         severity: Severity::Notice,
+        // Reference: The running plan is stalled, because a target node is unreachable or cannot write; bring it back,
+        // or cancel the plan.
         diagnostic: reason!("plan_stalled", nodes)
             .message(format!("the running plan is stalled: its target, node {first}, is unreachable or cannot write")),
         advice: format!(

@@ -42,12 +42,11 @@ use std::time::Duration;
 use dnc_clock::{self as clock, now_ms};
 use dnc_cluster::commit::ChangeError;
 use dnc_cluster::{NodeReplicas, SharedCluster, can_serve};
-use dnc_core::base::failure::{Failure, FailureKind, InvalidField};
+use dnc_core::base::failure::{Failure, InvalidField};
 use dnc_core::base::ids::{NodeId, ShardId};
 use dnc_core::catalog::NodeMode;
 use dnc_core::catalog::moving::{self, plan::NoTargetError};
 use dnc_core::number::PhoneNumber;
-use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_meta_client::CatalogSnapshot;
 use dnc_proto::v1;
 use dnc_proto::v1::explain_request::What;
@@ -77,44 +76,67 @@ pub struct ClusterAdmin {
 type TimedStatus = (Instant, Arc<v1::ClusterStatus>);
 
 /// An error from a cluster administration request.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, Failure)]
 pub enum Error {
     #[error(transparent)]
+    #[failure(transparent)]
     Invalid(#[from] InvalidField),
     /// This router has no catalog yet, or the shards are not assigned to nodes yet.
     #[error("this router has no cluster metadata yet, or the shards are not placed")]
+    #[failure(kind = Unavailable, code = "not_ready")]
     NotReady,
     #[error("there is no node {0}")]
+    #[failure(kind = NotFound, code = "node_not_found", params(node = _0))]
     UnknownNode(NodeId),
+    /// Reference: The cluster has no such shard.
     #[error("there is no shard {0}")]
+    #[failure(kind = NotFound, code = "shard_not_found", params(shard = _0))]
     UnknownShard(u32),
     #[error("no plan is running")]
+    #[failure(kind = NotFound, code = "plan_not_found")]
     NoPlan,
     /// No node can accept one of the replicas that must move.
+    ///
+    /// Reference: No node can accept one of the replicas that must move; add a node.
     #[error("this plan is not possible: {0}; nothing was changed")]
+    #[failure(kind = Precondition, code = "plan_impossible")]
     NoTarget(#[from] NoTargetError),
     /// A shard that must move has no quorum, so it cannot change its Raft membership.
+    ///
+    /// Reference: Some shards have no quorum, so their numbers are UNKNOWN and their replicas cannot move; bring their
+    /// nodes back, or recover the shards.
     #[error(
         "this plan is not possible: {shard} has no quorum ({up} of {all} replicas are up), so its replicas \
          cannot move; bring its nodes back first, or see dnc cluster recover; nothing was changed",
         shard = health::format_shards(&[.0.id]), up = .0.voting_count(), all = .0.replicas.len()
     )]
+    #[failure(kind = Precondition, code = "no_quorum")]
     NoQuorum(ShardStatus),
     /// The current state of the node or cluster does not allow the operation.
+    ///
+    /// Reference: The current state of the node or cluster does not allow the operation, and the message says why.
     #[error("{0}; nothing was changed")]
+    #[failure(kind = Precondition, code = "operation_not_possible")]
     Precondition(String),
     #[error(
         "the audit archive belongs to cluster {0:032x}, which this one does not replace, so the restore was not confirmed; \
          correct audit.place"
     )]
+    #[failure(kind = Precondition, code = "other_audit_log")]
     ForeignArchive(u128),
     #[error("the audit archive has not been opened, so the restore was not confirmed; see dnc audit status, and retry")]
+    #[failure(kind = Unavailable, code = "archive_unreachable")]
     ArchiveNotOpened,
     /// The catalog change was rejected or could not be confirmed.
     #[error(transparent)]
+    #[failure(transparent)]
     Change(#[from] ChangeError),
     /// The node's mode was changed, but the plan that moves its replicas may not have been adopted.
+    ///
+    /// Reference: The node's mode was changed, but the plan that moves its replicas may not have started; repeat the
+    /// request.
     #[error("node {node} is {mode}, but {cause}", mode = overview::mode_name(*.mode))]
+    #[failure(kind = cause.kind(), code = "plan_not_started", params(node, cause = cause.reason().code))]
     PlanNotStarted {
         /// The node whose mode was changed.
         node: NodeId,
@@ -129,26 +151,6 @@ pub enum Error {
 struct NodeReports {
     metadata: Arc<CatalogSnapshot>,
     nodes: Vec<NodeReplicas>,
-}
-
-// === impl Failure for Error ===
-
-impl Failure for Error {
-    fn kind(&self) -> FailureKind {
-        match self {
-            Error::Invalid(_) => FailureKind::Invalid,
-            Error::NotReady | Error::ArchiveNotOpened => FailureKind::Unavailable,
-            Error::UnknownNode(_) | Error::UnknownShard(_) | Error::NoPlan => FailureKind::NotFound,
-            Error::NoTarget(_) | Error::NoQuorum(_) | Error::Precondition(_) | Error::ForeignArchive(_) => {
-                FailureKind::Precondition
-            }
-            Error::Change(error) | Error::PlanNotStarted { cause: error, .. } => error.kind(),
-        }
-    }
-
-    fn invalid_field(&self) -> Option<&InvalidField> {
-        if let Error::Invalid(error) = self { Some(error) } else { None }
-    }
 }
 
 // === impl NodeReports ===
@@ -306,26 +308,5 @@ fn feasible_forecast(snapshot: &ClusterSnapshot, desired: &NodeChanges) -> Resul
     match forecast.shard_without_quorum(snapshot) {
         Some(shard) => Err(Error::NoQuorum(shard.clone())),
         None => Ok(forecast),
-    }
-}
-
-impl Diagnose for Error {
-    fn reason(&self) -> Reason {
-        match self {
-            Self::Invalid(error) => error.reason(),
-            Self::NotReady => reason!("not_ready"),
-            Self::UnknownNode(node) => reason!("node_not_found", node),
-            Self::UnknownShard(shard) => reason!("shard_not_found", shard),
-            Self::NoPlan => reason!("plan_not_found"),
-            Self::NoTarget(..) => reason!("plan_impossible"),
-            Self::NoQuorum(..) => reason!("no_quorum"),
-            Self::ForeignArchive(_) => reason!("other_audit_log"),
-            Self::ArchiveNotOpened => reason!("archive_unreachable"),
-            Self::Precondition(..) => reason!("operation_not_possible"),
-            Self::Change(error) => error.reason(),
-            Self::PlanNotStarted { node, cause: error, .. } => {
-                reason!("plan_not_started", node, cause = error.reason().code)
-            }
-        }
     }
 }

@@ -24,6 +24,7 @@ pub fn problems(snapshot: &ClusterSnapshot, node: &Node) -> Vec<Problem> {
         problems.push(node_unreachable(snapshot, node, replicas, error));
     }
     if let Some(error) = snapshot.disk_error(id) {
+        // Reference: A node cannot write to its disk, so it serves checks but cannot lead; free or repair the disk.
         let diagnostic = reason!("node_read_only", node = id)
             .message(format!("node {id} is read-only and cannot lead: {error}; it still serves checks"));
         problems.push(problem(Severity::Degraded, diagnostic, DISK_ADVICE.into()));
@@ -31,6 +32,7 @@ pub fn problems(snapshot: &ClusterSnapshot, node: &Node) -> Vec<Problem> {
     problems.extend(repair_problem(snapshot, id));
     let missing = shards_in_state(ReplicaHealth::NotRunning);
     if !missing.is_empty() {
+        // Reference: A node is not running some of its replicas; check its log.
         let diagnostic = reason!("replicas_not_running", node = id)
             .message(format!("node {id} is not running its replicas of {}", format_shards(&missing)));
         let advice = format!(
@@ -41,6 +43,7 @@ pub fn problems(snapshot: &ClusterSnapshot, node: &Node) -> Vec<Problem> {
     }
     let loading = shards_in_state(ReplicaHealth::Loading);
     if !loading.is_empty() {
+        // Reference: A node has not loaded the active lists of some shards into memory yet.
         let diagnostic = reason!("lists_loading", node = id)
             .message(format!("node {id} has not loaded the active lists of {} into memory", format_shards(&loading)));
         let is_sole_copy = |(shard, state): (&ShardStatus, ReplicaHealth)| {
@@ -73,6 +76,8 @@ fn repair_problem(snapshot: &ClusterSnapshot, id: NodeId) -> Option<Problem> {
                 .into(),
         ),
         RepairState::Waiting => (
+            // Reference: A node found corrupt data, and is waiting for approval to discard it; bring back any nodes
+            // that are down.
             reason!("repair_waiting", node = id)
                 .message(format!("node {id} found corrupt data and is waiting for approval to discard it")),
             "bring back any nodes that are down; approval is automatic once no other node is being replaced, no \
@@ -80,6 +85,7 @@ fn repair_problem(snapshot: &ClusterSnapshot, id: NodeId) -> Option<Problem> {
                 .into(),
         ),
         RepairState::Granted => (
+            // Reference: A node is discarding its corrupt data, or has rejoined with a new ID and is being rebuilt.
             reason!("repair_in_progress", node = id)
                 .message(format!("node {id} found corrupt data and is discarding it")),
             format!(
@@ -101,6 +107,7 @@ fn node_unreachable(snapshot: &ClusterSnapshot, node: &Node, replicas: usize, er
     let id = node.id;
     let severity = if replicas > 0 { Severity::Degraded } else { Severity::Notice };
     let diagnostic = match replicas {
+        // Reference: A node does not respond; restart it, or replace it if its data is lost.
         0 => reason!("node_unreachable", node = id)
             .message(format!("node {id} is unreachable ({error}); it has no replicas")),
         _ => reason!("node_unreachable", node = id, replicas)
@@ -149,17 +156,20 @@ fn mode_problem(snapshot: &ClusterSnapshot, id: NodeId, replicas: usize) -> Opti
     };
     match mode {
         NodeMode::Serving if !has_plan && snapshot.is_idle(id) && snapshot.report(id).is_ok() => notice(
+            // Reference: A node has no replicas; rebalance the cluster.
             reason!("node_empty", node = id).message(format!("node {id} has no replicas")),
             offer(snapshot, "rebalance the cluster", Command::PlanAndApply),
         ),
         NodeMode::Serving => None,
         NodeMode::Draining | NodeMode::Lost if replicas > 0 && !has_plan => Some(Problem {
             severity: if mode == NodeMode::Lost { Severity::Degraded } else { Severity::Notice },
+            // Reference: A node still has replicas to move off, but no plan is running; start one.
             diagnostic: reason!("drain_stalled", node = id)
                 .message(format!("node {id} still has {replicas} replicas to move off, but no plan is running")),
             advice: or_recommission(offer(snapshot, "move them", Command::Apply)),
         }),
         NodeMode::Draining if snapshot.is_idle(id) => notice(
+            // Reference: A node is drained and has no replicas; decommission it, or put it back in service.
             reason!("node_drained", node = id).message(format!("node {id} is drained and has no replicas")),
             or_recommission(offer(snapshot, "stop it and remove it permanently", Command::Decommission(id))),
         ),

@@ -48,6 +48,8 @@ fn contested(successor: u128, catalog: &Catalog) -> Problem {
     let cluster_id = format!("{successor:032x}");
     Problem {
         severity: Severity::Degraded,
+        // Reference: Another cluster was restored to replace this one, which kept serving, so each lacks the other's
+        // new opt-outs.
         diagnostic: reason!("replacement_contested", cluster_id).message(format!(
             "cluster {cluster_id} was restored from this one's backup and took it for lost, but this one kept serving: each \
              lacks the other's new opt-outs, and this one stops after its next break in service"
@@ -144,6 +146,8 @@ fn recovery_unconfirmed(catalog: &Catalog) -> Option<Problem> {
         Some(ms) => {
             let since = dnc_clock::format_rfc3339(ms);
             (
+                // Reference: Recovered shards may lack changes from `since` onward, so unlisted numbers there are
+                // UNKNOWN; re-enter those opt-outs, and confirm.
                 reason!("recovery_unconfirmed", since).message(format!(
                     "the change log was replayed on recovered {shards}, but changes from {since} until the quorum was \
                      lost may be missing: unlisted numbers there are UNKNOWN"

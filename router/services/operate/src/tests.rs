@@ -4,6 +4,7 @@
 //! In the API, `duty` is a node's mode, `why` is a plan's reason, and `what` is the subject to explain.
 
 use dnc_cluster::testing::{FakeCluster, ProposalLoss};
+use dnc_core::base::failure::FailureKind;
 use dnc_core::base::ids::RequestId;
 use dnc_core::catalog::{Change, NodeAddresses};
 

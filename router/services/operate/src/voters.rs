@@ -79,6 +79,7 @@ fn even_count_note(voters: u32) -> Vec<Diagnostic> {
         return Vec::new();
     }
     vec![
+        // Reference: An even number of meta voters tolerates no more failures than one voter fewer; add or remove one.
         reason!("even_voter_count", count = voters)
             .message(format!("{voters} voters tolerate no more failures than {}: add or remove one", voters - 1)),
     ]
@@ -135,6 +136,8 @@ fn unconfigured_voter(voter: u64, response: &VotersResponse) -> Option<Problem> 
     let omitted_by = Some(members_omitting(voter, response)).filter(|omitted_by| !omitted_by.is_empty())?;
     Some(Problem {
         severity: Severity::Degraded,
+        // Reference: A meta voter is missing from the `--voters` list of some processes, which therefore cannot reach
+        // it.
         diagnostic: reason!("voter_not_configured", voter).message(format!(
             "meta voter {voter} is missing from the --voters list of {omitted_by}, so it is unreachable from there"
         )),
@@ -188,16 +191,19 @@ fn voter_problem(report: &VoterSeen, response: &VotersResponse) -> Option<Proble
         // A member without an address could not be polled. That is reported as a separate problem.
         _ if report.is_member() && address.is_empty() => return None,
         VoterState::Votes => (
+            // Reference: A meta voter cannot write to its disk, so it cannot lead; free or repair the disk.
             reason!("voter_read_only", voter)
                 .message(format!("meta voter {voter} is read-only and cannot lead: {error}")),
             DISK_ADVICE.to_owned(),
         ),
         VoterState::Learns => (
+            // Reference: A meta voter is catching up, and starts voting automatically when it has.
             reason!("voter_catching_up", voter)
                 .message(format!("meta voter {voter} is catching up and is not voting yet")),
             "wait: it starts voting automatically when it has caught up".to_owned(),
         ),
         VoterState::Lost => (
+            // Reference: A meta voter lost its data directory and is not participating; replace it.
             reason!("voter_lost", voter)
                 .message(format!("meta voter {voter} lost its data directory and is not participating")),
             offer(response, "replace it", &format!("replace-voter {voter}")),
@@ -213,6 +219,8 @@ fn voter_problem(report: &VoterSeen, response: &VotersResponse) -> Option<Proble
         VoterState::Outside => {
             severity = Severity::Notice;
             (
+                // Reference: A meta voter is in the `--voters` lists, but is not a member of the group; remove it from
+                // the lists, or add it.
                 reason!("voter_not_member", voter).message(format!(
                     "meta voter {voter} is in the --voters lists but is not a member of the group ({error})"
                 )),
@@ -221,6 +229,7 @@ fn voter_problem(report: &VoterSeen, response: &VotersResponse) -> Option<Proble
             )
         }
         VoterState::Silent | VoterState::Unspecified => (
+            // Reference: A meta voter does not respond; restart it.
             reason!("voter_unreachable", voter).message(format!("meta voter {voter} is unreachable ({error})")),
             format!(
                 "restart it at {address}; if its data is lost or corrupt, start it with an empty data directory; \

@@ -106,6 +106,7 @@ impl<'a> Zones<'a> {
                 crowded.iter().filter(|(_, zones)| zones.contains(zone)).map(|entry| entry.0).collect();
             Problem {
                 severity: Severity::Degraded,
+                // Reference: One zone has so many replicas of some shards that losing it would lose their quorum.
                 diagnostic: reason!("zone_has_too_many_replicas", zone, shards).message(format!(
                     "zone {zone:?} has too many replicas of {}: losing it would lose the quorum",
                     format_shards(&shards)
@@ -120,6 +121,8 @@ impl<'a> Zones<'a> {
         let voter_problems =
             self.voters.iter().flat_map(|voters| voters.crowded_zones(self.names.len())).map(|zone| Problem {
                 severity: Severity::Degraded,
+                // Reference: One zone has so many meta voters that losing it would block metadata changes; move a voter
+                // to another zone.
                 diagnostic: reason!("zone_has_too_many_voters", zone).message(format!(
                     "zone {zone:?} has too many meta voters: losing it would block imports and other metadata changes"
                 )),
@@ -127,6 +130,8 @@ impl<'a> Zones<'a> {
             });
         let unzoned = self.unzoned.iter().map(|node| Problem {
             severity: Severity::Notice,
+            // Reference: A node has no zone, so the loss of a zone may do more harm than the status shows; set its
+            // zone.
             diagnostic: reason!("node_without_zone", node).message(format!(
                 "node {node} has no zone and counts as being in a separate one, so the loss of a zone may do more \
              harm than shown"

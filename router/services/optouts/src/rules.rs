@@ -9,13 +9,12 @@ use std::sync::Arc;
 use dnc_clock::now_ms;
 use dnc_cluster::SharedCluster;
 use dnc_cluster::commit::{self, ChangeError};
-use dnc_core::base::failure::{Failure, FailureKind, InvalidField, MAX_ID_BYTES};
+use dnc_core::base::failure::{Failure, InvalidField, MAX_ID_BYTES};
 use dnc_core::base::ids::{ParseRequestIdError, RequestId, TenantId};
 use dnc_core::catalog::tenant::DEFAULT_TENANT_ID;
 use dnc_core::catalog::{CatalogRejection, Change};
 use dnc_core::optouts::suppression::MAX_TEXT_BYTES;
 use dnc_core::registry::rule::{Pattern, Rule};
-use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_meta_client::{CatalogCache, CatalogSnapshot};
 use dnc_proto::v1;
 use tokio::time::Instant;
@@ -32,18 +31,24 @@ pub struct Rules {
 }
 
 /// An error from reading, adding or removing a rule.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, Failure)]
 pub enum Error {
     #[error(transparent)]
+    #[failure(transparent)]
     Invalid(#[from] InvalidField),
     /// The rule does not exist, or belongs to another tenant.
     #[error("no rule has this ID")]
+    #[failure(kind = NotFound, code = "rule_not_found")]
     NotFound,
     /// A tenant other than the default one tried to change a global rule.
+    ///
+    /// Reference: Only the `default` tenant can change global rules or request data for all tenants.
     #[error("only the `default` tenant can add or remove global rules")]
+    #[failure(kind = Precondition, code = "default_tenant_required")]
     DefaultTenantRequired,
     /// The new rule was not committed, or not confirmed by every shard.
     #[error("{cause} (request_id {request_id})")]
+    #[failure(kind = cause.kind(), reason_of = cause)]
     AddFailed {
         /// The error from the catalog change.
         #[source]
@@ -53,24 +58,8 @@ pub enum Error {
     },
     /// The change was not committed, or not confirmed by every shard.
     #[error(transparent)]
+    #[failure(transparent)]
     Change(#[from] ChangeError),
-}
-
-// === impl Failure for Error ===
-
-impl Failure for Error {
-    fn kind(&self) -> FailureKind {
-        match self {
-            Error::Invalid(_) => FailureKind::Invalid,
-            Error::NotFound => FailureKind::NotFound,
-            Error::DefaultTenantRequired => FailureKind::Precondition,
-            Error::AddFailed { cause: error, .. } | Error::Change(error) => error.kind(),
-        }
-    }
-
-    fn invalid_field(&self) -> Option<&InvalidField> {
-        if let Error::Invalid(error) = self { Some(error) } else { None }
-    }
 }
 
 // === impl Rules ===
@@ -203,21 +192,10 @@ pub async fn update_metrics(cache: CatalogCache, stop: CancellationToken) {
     }
 }
 
-impl Diagnose for Error {
-    fn reason(&self) -> Reason {
-        match self {
-            Self::Invalid(error) => error.reason(),
-            Self::NotFound => reason!("rule_not_found"),
-            Self::DefaultTenantRequired => reason!("default_tenant_required"),
-            Self::AddFailed { cause: error, .. } => error.reason(),
-            Self::Change(error) => error.reason(),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use dnc_cluster::testing::{FakeCluster, number};
+    use dnc_core::base::failure::FailureKind;
     use dnc_core::catalog::tenant::ListTerms;
     use dnc_proto::v1::AddRuleRequest;
 

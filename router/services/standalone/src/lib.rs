@@ -64,6 +64,7 @@ impl Service for StandaloneApi {
 impl StandaloneApi {
     fn dir(&self) -> Result<&ServerDir> {
         let message = "only `dnc server` has this; a cluster's routers have the settings backup.place and audit.place";
+        // Reference: Only `dnc server` has this operation; a cluster's routers use their settings instead.
         self.dir.as_ref().ok_or_else(|| Error::of(FailureKind::NotFound, reason!("not_standalone").message(message)))
     }
 
@@ -82,6 +83,8 @@ impl StandaloneApi {
         let is_lost = match dir.check_location(&self.remote).await {
             Err(problem) if !request.abandon_current => {
                 let message = format!("{problem}. Reconnect it, or confirm that it is permanently lost");
+                // Reference: The current backup location is not connected; reconnect it, or confirm that it is
+                // permanently lost.
                 return Err(Error::of(FailureKind::Precondition, reason!("location_disconnected").message(message)));
             }
             result => result.is_err(),
@@ -120,6 +123,7 @@ fn disk_error(error: std::io::Error) -> Error {
 fn unusable(cause: impl std::fmt::Display) -> Error {
     Error::of(
         FailureKind::Precondition,
+        // Reference: The server cannot use this location, and the message says why.
         reason!("location_unusable").message(format!("cannot use this location: {cause}")),
     )
 }

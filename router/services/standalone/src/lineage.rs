@@ -131,6 +131,7 @@ async fn exchange_lineage(
     };
     let rejection = || {
         let message = "this message is not encrypted with this server's backup key";
+        // Reference: The message between servers is not encrypted with this server's backup key.
         Error::of(FailureKind::Unauthenticated, reason!("unrelated_server").message(message))
     };
     api.dir().and_then(|dir| respond(dir).ok_or_else(rejection)).map(Json).map_err(|error| body_problem(error, &[]))
@@ -148,6 +149,7 @@ pub async fn require_stopped(dir: &ServerDir, file: &RecoveryFile, cluster: &Sha
     }
     let message = "the old server is still running; shut it down with its backup location connected, and then restore \
                    from that location or a new copy of it";
+    // Reference: The server that made this backup is still running; stop it before you restore.
     Err(Error::of(FailureKind::Precondition, reason!("server_still_running").message(message)))
 }
 

@@ -121,6 +121,7 @@ impl StandaloneApi {
             return Ok(());
         }
         let message = "this server already has data; restore on a server with an empty data directory";
+        // Reference: The server already has data; restore on a server with an empty data directory.
         Err(Error::of(FailureKind::Precondition, reason!("server_not_empty").message(message)))
     }
 

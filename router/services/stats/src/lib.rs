@@ -21,13 +21,12 @@ use std::time::Duration;
 
 use dnc_cluster::counting::{CheckCounters, shard_of};
 use dnc_cluster::{QueryError, SharedCluster, can_serve};
-use dnc_core::base::failure::{Failure, FailureKind, InvalidField};
+use dnc_core::base::failure::{Failure, InvalidField};
 use dnc_core::base::ids::{ShardId, TenantId};
 use dnc_core::catalog::Catalog;
 use dnc_core::catalog::tenant::DEFAULT_TENANT_ID;
 use dnc_core::shard::counts::Counts;
 use dnc_core::shard::query::{QueryResponse, ShardQuery};
-use dnc_diagnostic::{Diagnose, Reason, reason};
 use futures::{StreamExt, TryStreamExt};
 use jiff::civil::Date;
 use tokio::time::Instant;
@@ -57,38 +56,26 @@ pub enum ReportScope {
 }
 
 /// An error while building a report.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, Failure)]
 pub enum Error {
     /// A date or another field is invalid.
     #[error(transparent)]
+    #[failure(transparent)]
     Invalid(#[from] InvalidField),
     #[error("only the default tenant can request data for all tenants")]
+    #[failure(kind = Precondition, code = "default_tenant_required")]
     DefaultTenantRequired,
     #[error("this router has no cluster metadata yet")]
+    #[failure(kind = Unavailable, code = "not_ready")]
     NotReady,
     /// A shard did not respond, and a total without it would be wrong.
     #[error("the report is incomplete: {0}")]
+    #[failure(kind = Unavailable, code = "shard_unavailable")]
     Incomplete(#[from] QueryError),
     /// A shard's response does not match the type of the query.
     #[error("shard {0} returned an unexpected response")]
+    #[failure(kind = Internal, code = "internal")]
     UnexpectedResponse(ShardId),
-}
-
-// === impl Failure for Error ===
-
-impl Failure for Error {
-    fn kind(&self) -> FailureKind {
-        match self {
-            Error::Invalid(_) => FailureKind::Invalid,
-            Error::DefaultTenantRequired => FailureKind::Precondition,
-            Error::NotReady | Error::Incomplete(_) => FailureKind::Unavailable,
-            Error::UnexpectedResponse(_) => FailureKind::Internal,
-        }
-    }
-
-    fn invalid_field(&self) -> Option<&InvalidField> {
-        if let Error::Invalid(error) = self { Some(error) } else { None }
-    }
 }
 
 // === impl ReportScope ===
@@ -203,16 +190,4 @@ fn ratio(part: u64, whole: u64) -> Option<f64> {
 /// Mean time of a request in milliseconds.
 fn mean_ms(counts: &Counts) -> Option<f64> {
     ratio(counts.micros, counts.requests).map(|micros| micros / 1_000.0)
-}
-
-impl Diagnose for Error {
-    fn reason(&self) -> Reason {
-        match self {
-            Self::Invalid(error) => error.reason(),
-            Self::DefaultTenantRequired => reason!("default_tenant_required"),
-            Self::NotReady => reason!("not_ready"),
-            Self::Incomplete(..) => reason!("shard_unavailable"),
-            Self::UnexpectedResponse(..) => reason!("internal"),
-        }
-    }
 }

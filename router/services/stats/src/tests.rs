@@ -8,6 +8,7 @@ use std::time::Duration;
 use dnc_clock::{now_ms, today};
 use dnc_cluster::testing::{FakeCluster, SHARDS, WriteMode};
 use dnc_cluster::{NodeReplicas, NodeWarmResult};
+use dnc_core::base::failure::FailureKind;
 use dnc_core::base::ids::{RegistryId, TenantId};
 use dnc_core::catalog::tenant::{ListTerms, RequiredCoverage, Subscriptions};
 use dnc_core::catalog::{Change, Decision, NewRegistry};

@@ -10,14 +10,14 @@ use std::sync::Arc;
 use dnc_clock::now_ms;
 use dnc_cluster::SharedCluster;
 use dnc_cluster::commit::{self, ChangeError};
-use dnc_core::base::failure::{Failure, FailureKind, InvalidField};
+use dnc_core::base::failure::{Failure, InvalidField};
 use dnc_core::base::ids::TenantId;
 use dnc_core::catalog::access::{
     AccessDeniedError, ApiKey, KeyId, KeyRecord, ParseKeyIdError, ParseRoleError, Principal, Role,
 };
 use dnc_core::catalog::{CatalogRejection, Change};
 use dnc_core::registry::check_name;
-use dnc_diagnostic::{Diagnose, Diagnostic, Reason, reason};
+use dnc_diagnostic::{Diagnostic, reason};
 use dnc_keyring::api_key::generate;
 use dnc_meta_client::CatalogSnapshot;
 use dnc_proto::v1;
@@ -52,39 +52,28 @@ pub struct IssuedKey {
 }
 
 /// An error from creating, rotating or revoking a key.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, Failure)]
 pub enum Error {
     #[error(transparent)]
+    #[failure(transparent)]
     Invalid(#[from] InvalidField),
     /// The key does not exist, or is not visible to the principal.
     #[error("there is no API key with this ID")]
+    #[failure(kind = NotFound, code = "key_not_found")]
     NotFound,
     #[error("cannot create a key with more permissions than your own: {0}")]
+    #[failure(kind = Forbidden, code = "permission_denied")]
     Denied(#[from] AccessDeniedError),
     /// A key tried to revoke itself, which would lock its user out.
+    ///
+    /// Reference: An API key cannot revoke itself; use another key.
     #[error("a key cannot revoke itself; use another key to revoke it")]
+    #[failure(kind = Precondition, code = "key_revokes_itself")]
     SelfRevocation,
     /// The change was not committed, or not confirmed by every shard.
     #[error(transparent)]
+    #[failure(transparent)]
     Change(#[from] ChangeError),
-}
-
-// === impl Failure for Error ===
-
-impl Failure for Error {
-    fn kind(&self) -> FailureKind {
-        match self {
-            Error::Invalid(_) => FailureKind::Invalid,
-            Error::NotFound => FailureKind::NotFound,
-            Error::Denied(_) => FailureKind::Forbidden,
-            Error::SelfRevocation => FailureKind::Precondition,
-            Error::Change(error) => error.kind(),
-        }
-    }
-
-    fn invalid_field(&self) -> Option<&InvalidField> {
-        if let Error::Invalid(error) = self { Some(error) } else { None }
-    }
 }
 
 // === impl ApiKeys ===
@@ -159,6 +148,8 @@ impl ApiKeys {
             .store(generated, |successor| Change::RotateKey { key: old.id, expires_ms: overlap_end_ms, successor })
             .await?;
         if let (Some(old_expiry), None) = (old.expires_ms, expires_ms) {
+            // Reference: The new API key never expires, although the old one did; rotate it again with an expiration if
+            // it should.
             created.notes.push(reason!("key_never_expires").message(format!(
                 "the new key never expires, although the old one was set to expire at {}; to have it expire, \
                  rotate it again and keep or set the expiration",
@@ -231,18 +222,6 @@ fn add_seconds(ms: u64, seconds: u64) -> u64 {
 
 fn can_see(principal: &Principal, key: &KeyRecord) -> bool {
     principal.tenant.is_none() || principal.tenant == key.tenant
-}
-
-impl Diagnose for Error {
-    fn reason(&self) -> Reason {
-        match self {
-            Self::Invalid(error) => error.reason(),
-            Self::NotFound => reason!("key_not_found"),
-            Self::Denied(..) => reason!("permission_denied"),
-            Self::SelfRevocation => reason!("key_revokes_itself"),
-            Self::Change(error) => error.reason(),
-        }
-    }
 }
 
 #[cfg(test)]

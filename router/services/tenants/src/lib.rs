@@ -23,14 +23,13 @@ use std::sync::Arc;
 
 use dnc_cluster::SharedCluster;
 use dnc_cluster::commit::{self, ChangeError, MAX_CONFLICT_RETRIES};
-use dnc_core::base::failure::{Failure, FailureKind, InvalidField};
+use dnc_core::base::failure::{Failure, InvalidField};
 use dnc_core::base::ids::TenantId;
 use dnc_core::base::release::{LEVEL_5, LEVEL_6};
 use dnc_core::catalog::access::{Access, AccessDeniedError, Principal};
 use dnc_core::catalog::tenant::{DEFAULT_TENANT_ID, ListTerms, SettingsPatch, Tenant};
 use dnc_core::catalog::{Catalog, CatalogRejection, Change, Decision};
 use dnc_core::registry::check_name;
-use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_meta_client::CatalogSnapshot;
 use dnc_proto::v1;
 use tracing::info;
@@ -52,48 +51,39 @@ pub struct TenantSnapshot {
 }
 
 /// An error from looking up or changing a tenant.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, Failure)]
 pub enum Error {
     #[error(transparent)]
+    #[failure(transparent)]
     Invalid(#[from] InvalidField),
     #[error("there is no tenant of this name")]
+    #[failure(kind = NotFound, code = "tenant_not_found")]
     NotFound,
     /// The key does not allow changing this setting.
     #[error("cannot change {0}: {1}")]
+    #[failure(kind = Forbidden, code = "permission_denied")]
     Denied(&'static str, #[source] AccessDeniedError),
     /// The key does not allow a change that can turn listed numbers CLEAR.
     #[error("this change can turn listed numbers CLEAR, so it needs a cluster-wide key with dnc:write: {0}")]
+    #[failure(kind = Forbidden, code = "permission_denied")]
     LooseningDenied(#[source] AccessDeniedError),
+    /// Reference: The change shortens the audit retention and would destroy older records; confirm it with `shorten`.
     #[error(
         "this shortens the audit retention, and older records would be destroyed within an hour: set the \
          `shorten` option to confirm"
     )]
+    #[failure(kind = Precondition, code = "retention_not_confirmed")]
     ShortensRetention,
     #[error("a legal hold forbids shortening the audit retention and turning recording off; lift the hold first")]
+    #[failure(kind = Precondition, code = "legal_hold")]
     LegalHold,
     #[error("this setting needs feature level {LEVEL_5}; `dnc cluster upgrade` shows the remaining steps")]
+    #[failure(kind = Precondition, code = "upgrade_required")]
     NotUpgraded,
     /// The change was not committed, or not confirmed by every shard.
     #[error(transparent)]
+    #[failure(transparent)]
     Change(#[from] ChangeError),
-}
-
-// === impl Failure for Error ===
-
-impl Failure for Error {
-    fn kind(&self) -> FailureKind {
-        match self {
-            Error::Invalid(_) => FailureKind::Invalid,
-            Error::NotFound => FailureKind::NotFound,
-            Error::Denied(..) | Error::LooseningDenied(_) => FailureKind::Forbidden,
-            Error::ShortensRetention | Error::LegalHold | Error::NotUpgraded => FailureKind::Precondition,
-            Error::Change(error) => error.kind(),
-        }
-    }
-
-    fn invalid_field(&self) -> Option<&InvalidField> {
-        if let Error::Invalid(error) = self { Some(error) } else { None }
-    }
 }
 
 impl From<CatalogRejection> for Error {
@@ -264,18 +254,3 @@ impl Tenants {
 
 #[cfg(test)]
 mod tests;
-
-impl Diagnose for Error {
-    fn reason(&self) -> Reason {
-        match self {
-            Self::Invalid(error) => error.reason(),
-            Self::NotFound => reason!("tenant_not_found"),
-            Self::Denied(..) => reason!("permission_denied"),
-            Self::LooseningDenied(..) => reason!("permission_denied"),
-            Self::ShortensRetention => reason!("retention_not_confirmed"),
-            Self::LegalHold => reason!("legal_hold"),
-            Self::NotUpgraded => reason!("upgrade_required"),
-            Self::Change(error) => error.reason(),
-        }
-    }
-}

@@ -3,14 +3,13 @@
 
 use dnc_clock::today;
 use dnc_cluster::SharedCluster;
-use dnc_core::base::failure::{Failure, FailureKind, InvalidField};
+use dnc_core::base::failure::{Failure, InvalidField};
 use dnc_core::base::ids::TenantId;
 use dnc_core::catalog::rollout::{RolloutStage, can_roll_out};
 use dnc_core::catalog::tenant::Subscriptions;
 use dnc_core::registry::Registry;
 use dnc_core::shard::counts::Counts;
 use dnc_core::verdict::gate::GateOutcome;
-use dnc_diagnostic::{Diagnose, Reason};
 use dnc_proto::v1;
 use dnc_stats::{Period, ReportScope, Reports};
 use jiff::Span;
@@ -27,12 +26,14 @@ pub struct Rollouts {
 }
 
 /// An error from reporting on a rollout.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, Failure)]
 pub enum Error {
     #[error(transparent)]
+    #[failure(transparent)]
     Invalid(#[from] InvalidField),
     /// Reading the counters failed.
     #[error(transparent)]
+    #[failure(kind = _0.kind(), reason_of = _0)]
     Report(#[from] dnc_stats::Error),
 }
 
@@ -90,29 +91,5 @@ impl Rollouts {
             let_pass: allowed_by_rollout,
             registries: registries.collect(),
         })
-    }
-}
-
-// === impl Failure for Error ===
-
-impl Failure for Error {
-    fn kind(&self) -> FailureKind {
-        match self {
-            Error::Invalid(_) => FailureKind::Invalid,
-            Error::Report(error) => error.kind(),
-        }
-    }
-
-    fn invalid_field(&self) -> Option<&InvalidField> {
-        if let Error::Invalid(error) = self { Some(error) } else { None }
-    }
-}
-
-impl Diagnose for Error {
-    fn reason(&self) -> Reason {
-        match self {
-            Self::Invalid(error) => error.reason(),
-            Self::Report(error) => error.reason(),
-        }
     }
 }

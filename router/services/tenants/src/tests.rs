@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use dnc_cluster::testing::FakeCluster;
+use dnc_core::base::failure::FailureKind;
 use dnc_core::catalog::tenant::Subscriptions;
 use dnc_proto::v1::{CreateTenantRequest, RegistryAreas, UpdateTenantRequest};
 

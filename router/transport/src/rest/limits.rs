@@ -8,8 +8,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use dnc_api::Settings;
 use dnc_api::rest::Problem;
-use dnc_core::base::failure::{Failure, FailureKind};
-use dnc_diagnostic::{Diagnose, Reason, reason};
+use dnc_core::base::failure::Failure;
 
 use crate::State;
 
@@ -21,15 +20,10 @@ const TIMEOUT_MARGIN: Duration = Duration::from_secs(2);
 const CHECK_PATH_PREFIX: &str = "/api/v1/dnc/check";
 
 /// A write timed out, and may or may not have been applied.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error, Failure)]
 #[error("the request timed out and may have been applied; it is safe to retry with the same request ID")]
+#[failure(kind = Unavailable, code = "outcome_unknown")]
 struct WriteTimeoutError;
-
-impl Failure for WriteTimeoutError {
-    fn kind(&self) -> FailureKind {
-        FailureKind::Unavailable
-    }
-}
 
 /// Middleware that applies the timeout to routes that are not long-running. The body has already been read.
 pub async fn enforce_timeout(StateExtractor(state): StateExtractor<State>, request: Request, next: Next) -> Response {
@@ -49,12 +43,6 @@ fn request_timeout(settings: &Settings) -> Duration {
 
 fn is_write(method: &Method, path: &str) -> bool {
     !method.is_safe() && !path.starts_with(CHECK_PATH_PREFIX)
-}
-
-impl Diagnose for WriteTimeoutError {
-    fn reason(&self) -> Reason {
-        reason!("outcome_unknown")
-    }
 }
 
 #[cfg(test)]

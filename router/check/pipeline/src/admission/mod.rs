@@ -13,11 +13,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_cluster::shares::{Account, FairSemaphore, Permit, Shortfall};
-use dnc_core::base::failure::{Failure, FailureKind};
+use dnc_core::base::failure::Failure;
 use dnc_core::base::ids::TenantId;
 use dnc_core::base::share::Shortage;
 use dnc_core::catalog::Catalog;
-use dnc_diagnostic::{Diagnose, Reason, reason};
 use parking_lot::Mutex;
 
 pub use self::connections::{ConnectionSlot, Connections};
@@ -42,28 +41,28 @@ struct Pools {
 }
 
 /// A limit was reached. The `Duration` is the suggested retry delay.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error, Failure)]
 pub enum Overloaded {
     /// The router-wide limit, across all tenants.
+    ///
+    /// Reference: The router has reached its limit on this resource; retry after the given delay, or use another
+    /// router.
     #[error("this router has reached its limit on {0}; retry shortly, or use another router")]
+    #[failure(kind = Exhausted, code = "router_overloaded", params(resource = _0), retry_after = *_1)]
     Router(&'static str, Duration),
     /// The tenant's share of the router's limit.
+    ///
+    /// Reference: The tenant has used its share of the router's limit on this resource; retry after the given delay.
     #[error("this tenant has used its share of the router's limit on {0}; retry shortly")]
+    #[failure(kind = Exhausted, code = "tenant_overloaded", params(resource = _0), retry_after = *_1)]
     Tenant(&'static str, Duration),
     /// The limit for anonymous clients.
+    ///
+    /// Reference: The client, its tenant or the operation has exceeded a rate limit; retry after the given delay, or
+    /// shortly.
     #[error("too many requests without an API key or a valid tenant are in progress; retry shortly")]
+    #[failure(kind = Exhausted, code = "rate_limited", retry_after = *_0)]
     Anonymous(Duration),
-}
-
-impl Failure for Overloaded {
-    fn kind(&self) -> FailureKind {
-        FailureKind::Exhausted
-    }
-
-    fn retry_after(&self) -> Option<Duration> {
-        let (Overloaded::Router(_, wait) | Overloaded::Tenant(_, wait) | Overloaded::Anonymous(wait)) = self;
-        Some(*wait)
-    }
 }
 
 impl Admission {
@@ -142,14 +141,4 @@ fn reject(
 
 pub fn count_rejection(label: &'static str) {
     metrics::counter!("dnc_router_refused_total", "what" => label).increment(1);
-}
-
-impl Diagnose for Overloaded {
-    fn reason(&self) -> Reason {
-        match self {
-            Self::Router(resource, _) => reason!("router_overloaded", resource),
-            Self::Tenant(resource, _) => reason!("tenant_overloaded", resource),
-            Self::Anonymous(..) => reason!("rate_limited"),
-        }
-    }
 }

@@ -23,7 +23,6 @@ use dnc_core::base::failure::{Failure, FailureKind};
 use dnc_core::catalog::access::users::SESSION_PREFIX;
 use dnc_core::catalog::access::{AccessDeniedError, ApiKey, ParseApiKeyError, Principal, constant_time_eq};
 use dnc_core::number::privacy::masked_account;
-use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_meta_client::CatalogSnapshot;
 use http::HeaderValue;
 use serde::{Deserialize, Serialize};
@@ -67,44 +66,82 @@ pub struct Authentication {
 }
 
 /// Why a request failed authentication, authorization or rate limiting.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error, Failure)]
 pub enum AuthError {
+    /// Reference: The request has no API key; send one as `authorization: Bearer KEY`.
     #[error("an API key is required; send it as `authorization: Bearer dnck_...`")]
+    #[failure(kind = Unauthenticated, code = "key_required")]
     NoKey,
     /// The credential is not a well-formed API key.
+    ///
+    /// Reference: The API key is malformed or unknown.
     #[error(transparent)]
+    #[failure(kind = Unauthenticated, code = "invalid_key")]
     MalformedKey(#[from] ParseApiKeyError),
     #[error("unknown API key")]
+    #[failure(kind = Unauthenticated, code = "invalid_key")]
     UnknownKey,
     #[error("this API key or token has expired or was revoked")]
+    #[failure(kind = Unauthenticated, code = "key_expired")]
     Expired,
     /// The key or token expired or was revoked while the request was in flight.
+    ///
+    /// Reference: The key or token expired or was revoked during the request, which may have been applied; retry with a
+    /// valid key and the same request ID.
     #[error(
         "this API key or token expired or was revoked during the request, which may have been applied; it is safe to \
          retry with a valid key and the same request ID"
     )]
+    #[failure(kind = Unavailable, code = "key_expired_in_flight")]
     ExpiredInFlight,
     /// The credential is a JWT that failed validation.
     #[error(transparent)]
+    #[failure(kind = token_kind(_0), code = "invalid_token")]
     InvalidToken(#[from] TokenError),
     #[error("this router has not loaded the API keys yet; retry shortly")]
+    #[failure(kind = Unavailable, code = "not_ready")]
     NotReady,
     /// The key, or the token's tenant, is not in the catalog, but a restore may still bring it.
+    ///
+    /// Reference: The key or tenant is unknown, but a restore that may bring it is not finished; keep the request, and
+    /// retry later.
     #[error("this credential is unknown, but the cluster's restore from a backup is not finished; retry later")]
+    #[failure(kind = Unavailable, code = "restore_pending", retry_after = RESTORE_RETRY_DELAY)]
     AwaitingRestore,
+    /// Reference: The API key or user lacks the permission for this request.
     #[error("this endpoint declares no permission, so no API key can access it")]
+    #[failure(kind = Forbidden, code = "permission_denied")]
     UndeclaredEndpoint,
     /// The client's role lacks the required permission.
     #[error(transparent)]
+    #[failure(kind = Forbidden, code = "permission_denied")]
     Denied(#[from] AccessDeniedError),
     #[error("this API key belongs to a different tenant than the one in the request")]
+    #[failure(kind = Forbidden, code = "other_tenant")]
     OtherTenant,
     /// The request concerns all tenants, and the key is one tenant's.
+    ///
+    /// Reference: The request concerns all tenants, so it needs a cluster-wide API key.
     #[error("this request concerns all tenants, so it needs a cluster-wide key; this key belongs to one tenant")]
+    #[failure(kind = Forbidden, code = "cluster_key_required")]
     NotClusterWide,
     /// The key or its tenant exceeded its rate limit. Contains the retry delay.
     #[error("this API key or its tenant has exceeded its rate limit (numbers per second); retry shortly")]
+    #[failure(kind = Exhausted, code = "rate_limited", retry_after = *_0)]
     RateLimited(Duration),
+}
+
+/// A token that is authentic but grants no access is forbidden, not unauthenticated.
+fn token_kind(error: &TokenError) -> FailureKind {
+    match error {
+        TokenError::NoRole
+        | TokenError::ConflictingScope
+        | TokenError::UnknownTenant
+        | TokenError::NoTenant
+        | TokenError::SeveralTenants => FailureKind::Forbidden,
+        TokenError::NotReady => FailureKind::Unavailable,
+        _ => FailureKind::Unauthenticated,
+    }
 }
 
 /// The credential in an `authorization` header.
@@ -339,59 +376,6 @@ impl AuthError {
             AuthError::UndeclaredEndpoint | AuthError::Denied(_) | AuthError::NotClusterWide => "permission",
             AuthError::OtherTenant => "tenant",
             AuthError::RateLimited(_) => "limit",
-        }
-    }
-}
-
-impl Failure for AuthError {
-    fn kind(&self) -> FailureKind {
-        match self {
-            AuthError::NoKey | AuthError::MalformedKey(_) | AuthError::UnknownKey | AuthError::Expired => {
-                FailureKind::Unauthenticated
-            }
-            AuthError::InvalidToken(
-                TokenError::NoRole
-                | TokenError::ConflictingScope
-                | TokenError::UnknownTenant
-                | TokenError::NoTenant
-                | TokenError::SeveralTenants,
-            ) => FailureKind::Forbidden,
-            AuthError::InvalidToken(TokenError::NotReady)
-            | AuthError::NotReady
-            | AuthError::AwaitingRestore
-            | AuthError::ExpiredInFlight => FailureKind::Unavailable,
-            AuthError::InvalidToken(_) => FailureKind::Unauthenticated,
-            AuthError::UndeclaredEndpoint
-            | AuthError::Denied(_)
-            | AuthError::OtherTenant
-            | AuthError::NotClusterWide => FailureKind::Forbidden,
-            AuthError::RateLimited(_) => FailureKind::Exhausted,
-        }
-    }
-
-    fn retry_after(&self) -> Option<Duration> {
-        match self {
-            AuthError::RateLimited(wait) => Some(*wait),
-            AuthError::AwaitingRestore => Some(RESTORE_RETRY_DELAY),
-            _ => None,
-        }
-    }
-}
-
-impl Diagnose for AuthError {
-    fn reason(&self) -> Reason {
-        match self {
-            Self::NoKey => reason!("key_required"),
-            Self::MalformedKey(..) | Self::UnknownKey => reason!("invalid_key"),
-            Self::Expired => reason!("key_expired"),
-            Self::ExpiredInFlight => reason!("key_expired_in_flight"),
-            Self::InvalidToken(..) => reason!("invalid_token"),
-            Self::NotReady => reason!("not_ready"),
-            Self::AwaitingRestore => reason!("restore_pending"),
-            Self::UndeclaredEndpoint | Self::Denied(..) => reason!("permission_denied"),
-            Self::OtherTenant => reason!("other_tenant"),
-            Self::NotClusterWide => reason!("cluster_key_required"),
-            Self::RateLimited(..) => reason!("rate_limited"),
         }
     }
 }

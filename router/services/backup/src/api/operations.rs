@@ -36,6 +36,8 @@ impl BackupApi {
             status.lost_key.as_ref().map(|key| {
                 reason!("backup_key_changed", key).message(format!("backup.key_file no longer has the saved key {key}"))
             }),
+            // Reference: The change log cannot be written, so recent changes are not backed up; check the backup
+            // location.
             status.log_problem.as_ref().map(|message| reason!("change_log_failing").message(message)),
             status.backup_problem.as_ref().map(|message| reason!("backup_failing").message(message)),
         ];

@@ -273,11 +273,13 @@ impl Replay {
             )));
         } else if self.target != RestoreTarget::Backup && spans.iter().any(|span| !reaches(&span.to)) {
             self.warnings.push(
+                // Reference: The change log has a gap, so some changes after the backup cannot be restored.
                 reason!("change_log_gap")
                     .message("the change log has a gap; the changes after it were restored, but some are missing"),
             );
         } else if self.target != RestoreTarget::Backup && spans.is_empty() {
             self.warnings.push(
+                // Reference: The location has no change log for the cluster, so only the backup itself was restored.
                 reason!("change_log_missing")
                     .message("the location has no change log for this cluster, so only the backup was restored"),
             );
@@ -285,6 +287,8 @@ impl Replay {
         let target_ms = match self.target {
             _ if self.last_skipped_ms.is_none() => u64::MAX,
             RestoreTarget::Until(until_ms) if scan.was_clock_set_back(&spans, until_ms) => {
+                // Reference: The old cluster's clock was set back, so some changes from before the requested time were
+                // not restored.
                 self.warnings.push(reason!("clock_set_back").message(
                     "the cluster's clock was set back, so some changes from before the requested time are dated after \
                      it, and were NOT restored",

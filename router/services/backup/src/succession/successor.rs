@@ -113,6 +113,8 @@ impl Backups {
             } else if kind != RestoreKind::Copy && !(is_marked(source) && kinds.contains_key(&rival)) {
                 let kind = RestoreKind::Replaces { at_ms: now_ms(), is_inferred: true };
                 let cluster_id = format!("{rival:032x}");
+                // Reference: Another cluster had already replaced the backup's cluster, and the opt-outs that were
+                // added there are not restored.
                 notes.push(reason!("source_already_replaced", cluster_id).message(format!(
                     "cluster {cluster_id} had already replaced this backup's cluster, and is now marked as replaced too; \
                      the opt-outs that were added there are NOT restored"
@@ -151,17 +153,23 @@ impl Backups {
         let risk = "if that cluster starts again, it may return CLEAR for numbers that have opted out here";
         Ok(match given {
             _ if own.is_some_and(|head| is_original(&head, &self.options.place)) => None,
+            // Reference: The old cluster could not be marked as replaced; restore again when its location is writable,
+            // or make sure that it stays off.
             Err(error) => Some(reason!("mark_not_written", cluster_id).message(format!(
                 "cluster {cluster_id} could NOT be marked in its backup location ({error}); {risk}: restore again when \
                  the location is writable, or make sure that the cluster stays off"
             ))),
             Ok(_) if kind == RestoreKind::Copy => None,
             Ok(Some(head)) if is_original(&head, location) => None,
+            // Reference: The location may be a mirror, where the old cluster does not look for its mark; restore from
+            // the original, or make sure that it stays off.
             Ok(Some(head)) if !head.location.is_empty() => Some(reason!("mark_in_mirror", cluster_id).message(format!(
                 "this location may be a mirror: cluster {cluster_id} wrote to {}, and looks only there for the mark that \
                  it was replaced; {risk}: restore again from there, or make sure that it stays off",
                 head.location
             ))),
+            // Reference: The old cluster is marked as replaced, but may never look for the mark; make sure that it
+            // stays off.
             Ok(_) => Some(reason!("mark_may_be_unseen", cluster_id).message(format!(
                 "cluster {cluster_id} is marked as replaced, but it has no readable change log here or ran release 0.3, so it may \
                  never look for the mark; {risk}: make sure that it stays off"

@@ -11,6 +11,7 @@ use super::details::OTHER;
 /// Parses `FIELD=VALUE`, and sets it as a default for every row.
 pub fn set_default(call: &mut MadeCall, setting: &str) -> Result<Field, Diagnostic> {
     let (field, value) = setting.split_once('=').ok_or(
+        // Reference: A default value for a call log is not `FIELD=VALUE`, or the field cannot have that value.
         reason!("invalid_default_value").message("a default value must be FIELD=VALUE, such as telemarketer=Acme"),
     )?;
     let field = Field::parse(FileKind::Calls, field)

@@ -81,6 +81,8 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
         // Reports could not show that such an import was interrupted, or has unread notes.
         if let Some(cause) = diagnostics.iter().find(|note| note.code == "import_not_recorded") {
             return Err(Error::File(
+                // Reference: The history record of the job is missing or unfinished, and the message says what was
+                // applied.
                 reason!("import_not_recorded").message(format!("no calls were recorded: {cause}")),
             )
             .into());
@@ -100,6 +102,8 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
         send_progress(cluster, &import_id, reader.progress()).await?;
         let mut result = UploadResult { applied: total.recorded, import_id, ..result };
         if result.import_id.is_empty() && !dry_run && reader.requests + u64::from(reader.progress().unread_notes) > 0 {
+            // Reference: The call log has no history record, so reports may miss its notes and requests not to be
+            // called; import it again later.
             result.diagnostics.push(reason!("call_requests_not_tracked").message(
                 "this import has no history record, so reports may miss its notes and requests not to be called; import it again later",
             ));
@@ -224,10 +228,12 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
         send(batch);
         result.diagnostics.extend(reader.notes());
         result.diagnostics.extend(
+            // Reference: The response has only the first of the rejected rows.
             (rejects.is_truncated && self.max_reject_bytes > 0)
                 .then(|| reason!("rejects_truncated").message("only the first rejected rows are returned")),
         );
         result.diagnostics.extend(
+            // Reference: The file changed nothing; check that it is the right file.
             (result.valid == 0).then(|| reason!("nothing_applied").message("the file has no valid outbound calls")),
         );
         let result = UploadResult {
@@ -273,25 +279,34 @@ fn notes(total: &ReportCallsResponse, unread: u64, inbound: u64) -> Vec<Diagnost
     let &ReportCallsResponse { listed, repeated, changed, not_compared, .. } = total;
     let (unread_rows, lost) = (total.unread_rows.saturating_sub(inbound), unread.saturating_sub(total.unread_rows));
     let counts = [
+        // Reference: Some calls went to a number that was LISTED at the time.
         (listed, reason!("calls_to_listed_numbers", count = listed), "calls to a number that was LISTED at the time"),
+        // Reference: Some calls were already reported, and count once.
         (repeated, reason!("calls_repeated", count = repeated), "calls that were already reported, and count once"),
         (
             changed,
+            // Reference: Some calls were already reported with other facts, and both reports count unless an import is
+            // withdrawn.
             reason!("calls_changed", count = changed),
             "calls that were already reported with other facts or in another time zone (both reports are kept, and each counts unless its import is withdrawn)",
         ),
         (
             not_compared,
+            // Reference: Some calls were not compared with earlier imports, which the compliance report will do.
             reason!("calls_not_compared", count = not_compared),
             "calls that only the report will compare with earlier imports",
         ),
         (
             unread_rows,
+            // Reference: Some call log rows were rejected or skipped, and the report counts them until they are fixed
+            // or dismissed.
             reason!("call_rows_unread", count = unread_rows),
             "rejected and skipped rows, which the report counts until they are fixed or dismissed",
         ),
         (
             lost,
+            // Reference: The report cannot count the rejected and skipped rows, because the cluster's upgrade is not
+            // finished.
             reason!("call_rows_not_recorded", count = lost),
             "rejected and skipped rows that the report cannot count, because the cluster's upgrade is not finished",
         ),
@@ -302,6 +317,7 @@ fn notes(total: &ReportCallsResponse, unread: u64, inbound: u64) -> Vec<Diagnost
         .map(|(count, reason, text)| reason.message(format!("{text}: {count}")));
     let undetermined = total.undetermined.iter().map(|(cause, count)| {
         let reason = UndeterminedCause::parse(cause).map_or(cause.as_str(), |parsed| parsed.explanation());
+        // Reference: Some calls cannot be evaluated, for the cause in `doubt`.
         reason!("calls_undetermined", count, doubt = cause).message(format!(
             "calls that cannot be determined unless they were reported before, because {reason}: {count}"
         ))

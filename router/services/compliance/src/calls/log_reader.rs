@@ -108,6 +108,7 @@ impl RowReader {
         })?;
         let mut times = times.unwrap_or_default();
         if table.layout.default_country == 1 && times.prefer_month_first() {
+            // Reference: Ambiguous dates are read with the month first, as in the US.
             table.warnings.push(reason!("month_first").message("dates are read with the month first, as in the US"));
         }
         if samples.values().any(|(_, time)| times.instant(time) == Err(LineError::TimeZoneMissing)) {
@@ -152,6 +153,7 @@ impl RowReader {
     pub fn parse(&mut self, record: &Record) -> Result<(MadeCall, u32), Diagnostic> {
         let number = match (record.numbers.first(), record.error) {
             _ if record.skipped.is_some() => {
+                // Reference: An inbound call asks not to be called, but the caller's number is missing or invalid.
                 return Err(reason!("request_without_number").message(
                     "this inbound call asks not to be called, but the caller's number is missing or invalid",
                 ));
@@ -290,27 +292,36 @@ impl RowReader {
         let counts = [
             (
                 self.unclear_addresses,
+                // Reference: The location of some calls is unreadable or differs between columns, so their calling
+                // hours are not known.
                 reason!("call_addresses_unclear", count = self.unclear_addresses).message(
                     "calls whose location is not understood, or differs between columns, so that their calling hours are not known",
                 ),
             ),
             (
                 self.unread_notes.into(),
+                // Reference: Some rows have a note or an unknown result, which a person must read for requests not to
+                // be called.
                 reason!("call_notes_unread", count = self.unread_notes).message(
                     "rows with a note or an unknown result, which a person must read for requests not to be called, before a report can show the internal DNC list as honored",
                 ),
             ),
             (
                 self.inbound,
+                // Reference: Inbound and internal calls were skipped.
                 reason!("calls_skipped", count = self.inbound).message("inbound and internal calls skipped"),
             ),
             (
                 self.ambiguous_times,
+                // Reference: Some times are in the hour that repeats when clocks are set back, and are read as the
+                // first one.
                 reason!("ambiguous_times", count = self.ambiguous_times)
                     .message("times in the hour that repeats when clocks are set back, read as the first"),
             ),
             (
                 self.times_without_seconds,
+                // Reference: Some times have no seconds, so their order with a check or opt-out in the same minute is
+                // not known.
                 reason!("times_without_seconds", count = self.times_without_seconds).message(
                     "times without seconds, whose order with a check or opt-out in the same minute is not known",
                 ),
@@ -324,9 +335,12 @@ impl RowReader {
                 _ => "too long or not understood, so shortened or omitted",
             };
             let field = field.name();
+            // Reference: Some values were too long or not understood, so they are shortened, omitted or treated as
+            // unknown.
             (*count, reason!("values_shortened", count, field).message(format!("{field} values that are {problem}")))
         });
         let span = self.span.map(|(first, last)| {
+            // Reference: This note gives the period from the first call in the log to the last.
             reason!("call_period", first = first.to_string(), last = last.to_string())
                 .message(format!("the calls are from {first} to {last}"))
         });

@@ -126,6 +126,7 @@ impl ReportedCall {
             called_at.map_err(|_| invalid("must be a time with a UTC offset, such as 2026-12-21T14:30:00-05:00"))?,
         );
         if at_ms > now_ms + MAX_CLOCK_SKEW_MS {
+            // Reference: A date or time that must be in the past is in the future.
             return Err(invalid("must not be in the future").with_code("date_in_future"));
         }
         if at_ms + MAX_AGE_MS < now_ms {

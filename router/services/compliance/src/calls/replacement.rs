@@ -78,12 +78,16 @@ impl ReplacedImport {
     pub fn check_file(&self, file: &RowReader, sha256: &str) -> Result<(), Diagnostic> {
         if !self.is_finished && sha256 != self.sha256 {
             let id = &self.withdrawal.import_id;
+            // Reference: The file cannot be matched with the import to replace, which therefore stays; check the ID, or
+            // undo that import.
             return Err(reason!("replacement_unrelated", id).message(format!(
                 "import {id} did not finish, so this file cannot be compared with it, and nothing was recorded; undo that import, and then import this file"
             )));
         }
         let (count, rows) = (self.calls + self.unread_rows, file.rows);
         if rows < count {
+            // Reference: The file has fewer rows than the import to replace, so nothing was recorded; check the ID and
+            // the file.
             return Err(reason!("replacement_too_short", count, rows).message(format!(
                 "the import to replace has {count} rows, but this file has only {rows}, so nothing was recorded; check the ID and the file, or else undo that import and then import this file"
             )));
@@ -102,6 +106,8 @@ impl ReplacedImport {
         if let Some((time, (first, last))) = self.first_call.zip(file.span)
             && first.duration_since(time).max(time.duration_since(last)) > MAX_ZONE_SHIFT
         {
+            // Reference: The file was imported, but the import to replace stays, because its calls are from other days;
+            // undo it if its dates were wrong.
             return Err(reason!("replacement_of_other_days", id).message(format!(
                 "this file was imported, but import {id} was NOT withdrawn, because its calls are from other days; if its dates were wrong, undo it"
             )));
@@ -111,6 +117,7 @@ impl ReplacedImport {
                 "this file was imported, but import {id} was NOT withdrawn, because this file seems to lack many of its calls; check the ID, and if it is right, undo that import"
             )));
         }
+        // Reference: The replaced import is withdrawn, so its calls no longer count, but they stay in the audit log.
         Ok(reason!("call_log_replaced", id).message(format!(
             "import {id} is withdrawn; its calls ({calls}) and its rejected and skipped rows ({unread_rows}) no longer count, but stay in the audit log and the evidence"
         )))

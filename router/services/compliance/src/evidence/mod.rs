@@ -133,6 +133,8 @@ impl ComplianceService {
             match self.stored_history(tenant, number).await {
                 Some(stored) => dossier.stored = stored,
                 None => dossier.omissions.push(
+                    // Reference: Opt-outs and exemptions from before the audit log could not be read, so the evidence
+                    // may lack them.
                     reason!("earlier_entries_unavailable")
                         .message("opt-outs and exemptions from before the audit log could not be read"),
                 ),
@@ -319,6 +321,7 @@ impl Dossier {
             is_needed(id, record) || (is_other_check && checks <= space)
         });
         if let count @ 1.. = checks.saturating_sub(space) {
+            // Reference: Later checks that no call relied on are not shown; request a shorter period.
             self.omissions.push(reason!("checks_omitted", count).message(format!(
                 "{count} later checks that no call relied on are not shown; request a shorter range"
             )));

@@ -58,6 +58,7 @@ impl ComplianceService {
             async { self.audit.run_job(self.audit.acquire_slot(Account::Tenant(tenant))?, timeout, work).await }.await;
         Some(result.unwrap_or_else(|error| {
             let hint = if matches!(error, Error::TimedOut(_)) { "; allow more time with `audit_time_s`" } else { "" };
+            // Reference: The report could not read the audit records, and `cause` is the code of that error.
             let diagnostic = reason!("audit_records_unreadable", cause = error.reason().code)
                 .message(format!("the audit records could not be read: {error}"));
             v1::AuditReport {

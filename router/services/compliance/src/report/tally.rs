@@ -378,6 +378,8 @@ impl Totals {
     /// Every reason why calls may be missing, starting with `archive`: the notes about the archive's own omissions.
     pub fn omissions(&self, archive: Vec<Diagnostic>) -> Vec<Diagnostic> {
         let later = (archive.is_empty() && self.safe_harbor.lacks_opt_outs && self.report.calls > 0).then(|| {
+            // Reference: Records from after the period may be missing, and could include an opt-out that predates a
+            // call.
             reason!("later_records_missing").message(
                 "records from after the period may be missing, as after a restore, and could include an opt-out that predates a call",
             )

@@ -62,6 +62,7 @@ fn reject_for_vicidial(field: &'static str, is_set: bool, options: &OutboundOpti
 fn require_for_new_url(field: &'static str, is_given: bool) -> Result<(), InvalidField> {
     let error =
         || InvalidField::new(field, "must be given again with a new URL, which would receive it as a credential");
+    // Reference: The webhook's URL changed, so its secret or headers must be given again.
     if is_given { Ok(()) } else { Err(error().with_code("credential_required")) }
 }
 
@@ -368,6 +369,7 @@ impl Webhooks {
         let mut valid = BTreeMap::new();
         for (name, value) in headers {
             let invalid = || {
+                // Reference: A header of the webhook is not a valid HTTP header name and value.
                 InvalidField::new("headers", "must be valid HTTP header names and values").with_code("invalid_header")
             };
             let name =

@@ -69,6 +69,7 @@ impl Webhooks {
     /// Stops retrying the given events, or all parked events.
     pub async fn skip(&self, tenant: TenantId, request: v1::SkipEventsRequest) -> Result<v1::Webhook, Error> {
         let id = |id: &String| {
+            // Reference: An event ID is invalid, or is not that of a parked or failed event.
             id.parse::<RequestId>()
                 .map(|id| id.to_string())
                 .map_err(|_| InvalidField::new("event_ids", "must be event IDs").with_code("event_not_found"))

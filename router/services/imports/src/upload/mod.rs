@@ -130,6 +130,7 @@ impl<'a> Upload<'a> {
                     opt_outs_removed: total.opt_outs_removed + effect.opt_outs_removed,
                 })
             }
+            // Reference: A part of the file's effect could not be determined, and the message says which.
             Err(error) => self
                 .tally
                 .notes
@@ -143,6 +144,7 @@ impl<'a> Upload<'a> {
         if tally.exemptions_ended > 0 {
             let count = tally.exemptions_ended;
             let message = format!("exemptions that these opt-outs ended: {}", dnc_core::base::digits::thousands(count));
+            // Reference: The imported opt-outs ended some exemptions.
             tally.notes.push(reason!("exemptions_ended", count).message(message));
         }
         if self.stop.is_cancelled() || tally.not_applied + tally.unknown + tally.extra > 0 {

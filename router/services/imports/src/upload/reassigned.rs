@@ -36,6 +36,8 @@ impl Upload<'_> {
         let (named, mut tally) = (date_in_name(&file.name, dnc_clock::today()), std::mem::take(&mut self.tally));
         let date = date.or(named).zip(named.or(date)).map(|(one, other)| [one.min(other), one.max(other)]);
         tally.notes.extend(date.filter(|[first, last]| first != last).map(|[first, last]| {
+            // Reference: The date in the file's name differs from the specified one, so each answer counts as of the
+            // stricter date.
             reason!("answer_dates_differ").message(format!(
                 "the file's name has another date, so disconnections \
                  count as of {last}, and other answers as of {first}"
@@ -92,6 +94,7 @@ fn read(
         Ok(())
     })?;
     if date.is_none() && !tables.iter().all(|table| table.layout.has(Field::AnsweredOn)) {
+        // Reference: Neither the file nor its name has the day of the query or of the deactivations; specify it.
         bail!(reason!("answer_date_missing").message(
             "neither this file nor its name has the day of the query or of the deactivations; nothing was imported"
         ));
@@ -134,6 +137,7 @@ fn parse_row(record: &Record, times: &TimeParser, date: Option<[Date; 2]>) -> Re
         _ if record.layout.has(Field::NotReassigned) => dnc_files::parse_answer(record.get(Field::NotReassigned), true),
         _ => dnc_files::parse_answer(record.get(Field::Reassigned), false),
     };
+    // Reference: The row's answer is not yes, no or no_data.
     let kind = kind.ok_or_else(|| reason!("invalid_answer").message("the answer must be yes, no or no_data"))?;
     let date = date.map(|[first, last]| if kind.ends_exemptions() { last } else { first });
     let day = |field, default: Option<Date>| match record.get(field) {
@@ -158,16 +162,20 @@ fn notes(rows: &[Row], undated: usize) -> Vec<Diagnostic> {
     let mut notes = dnc_files::reading_notes(latest.map(|day| format!("{totals}, as of {day}")));
     let count = |kind| counts.get(&kind).copied().unwrap_or(0);
     notes.extend((count(AnswerKind::Yes) > count(AnswerKind::No).max(10)).then(|| {
+        // Reference: Most answers are yes, which is unusual; check that yes means disconnected in this file.
         reason!("answers_mostly_yes")
             .message("most answers are yes, which is unusual; check that yes means disconnected in this file")
     }));
     notes.extend((undated > 0).then(|| {
+        // Reference: Some answers lack the date that was asked about, so a yes ends every exemption up to the day of
+        // the query, and a no covers no earlier one.
         reason!("answers_undated", count = undated).message(format!(
             "answers without the date that was asked about: {undated}. A yes ends every exemption up to the day of the query, \
              and a no covers no earlier one"
         ))
     }));
     notes.extend((outdated > 0).then(|| {
+        // Reference: Some answers predate the database's last update, so their numbers are due for another query.
         reason!("answers_outdated", count = outdated)
             .message(format!("answers from before the database's last update, whose numbers are due again: {outdated}"))
     }));
@@ -179,18 +187,24 @@ fn effect_notes(rows: &[Row], ended: u64, kept: u64) -> impl Iterator<Item = Dia
     let deactivated = count(AnswerKind::Deactivated);
     [
         (kept > 0).then(|| {
+            // Reference: Some exemptions stay because they are dated after the file's dates, but they may be the
+            // previous subscriber's.
             reason!("later_exemption_stays", count = kept).message(format!(
                 "exemptions that stay because they are dated after the file's \
                  dates, but may be the previous subscriber's: {kept}"
             ))
         }),
         (ended + kept == 0 && count(AnswerKind::Yes) > 0).then(|| {
+            // Reference: No number with a yes has an active exemption; check the tenant, unless you imported these
+            // answers before.
             reason!("answers_match_nothing").message(
                 "no number with a yes has an active exemption; unless \
                  you imported these before, check the tenant",
             )
         }),
         (deactivated >= 10 && ended * 2 > deactivated).then(|| {
+            // Reference: Most of the deactivated numbers have an exemption, which is unusual; check that this is a
+            // carrier's file.
             reason!("deactivations_mostly_exempt").message(
                 "most of these numbers have an exemption, which \
                  is unusual; check that this is a carrier's file",

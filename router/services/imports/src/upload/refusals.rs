@@ -53,12 +53,15 @@ impl Upload<'_> {
             (self.tally.refusals, self.tally.consents_ended, if job.dry_run { "would end" } else { "ended" });
         let columns = Vec::from_iter(file.refusing_columns.iter().cloned());
         self.tally.notes.extend((count > 0).then(|| {
+            // Reference: Some numbers refuse calls in the file, which ends their exemptions from any source.
             reason!("consent_refused", count, ended, columns).message(format!(
                 "numbers that refuse calls in {}: {count}; exemptions from any source that they {verb}: {ended}",
                 columns.join(", ")
             ))
         }));
         if let count @ 1.. = refusals.iter().filter(|refusal| refusal.do_not_call).count() {
+            // Reference: Some people asked not to be called, but an exemption import adds no opt-out; import those rows
+            // as opt-outs too.
             self.tally.notes.push(reason!("do_not_call_without_opt_out", count).message(format!(
                 "people who asked not to be called, and can still be CLEAR, because this import adds no opt-out: {count}; import these rows as opt-outs too"
             )));
@@ -87,6 +90,8 @@ impl Upload<'_> {
             }
         };
         self.tally.notes.extend((count > 0).then(|| {
+            // Reference: Some numbers keep a consent for a different brand than the one that they refused; correct the
+            // file if both names mean the same brand.
             reason!("other_brand_consent_stays", count).message(format!(
                 "numbers that keep a consent for another brand than the one that they refused: {count}; if both names mean the same brand, correct the file and import it again"
             ))
@@ -114,6 +119,7 @@ fn settle_dates(refusals: &mut [v1::ConsentRefusal], active: &[v1::Exemption], s
         }
     }
     (!outdated.is_empty()).then(|| {
+        // Reference: Some numbers keep a consent that is dated after their refusal; check the dates of those rows.
         reason!("later_consent_stays", count = outdated.len()).message(format!(
             "numbers that keep a consent dated after their no: {}; if a row's date is not that of the no, clear that date and import again",
             outdated.len()

@@ -113,6 +113,8 @@ pub fn remove(additions: &mut Additions, blocks: &Blocks) -> (Settled, Option<Di
     let (deleted, others): (Vec<_>, Vec<_>) =
         numbers(blocks).partition(|number| additions.remove(number) == Some(false));
     let note = (!others.is_empty()).then(|| {
+        // Reference: Some numbers were not removed, because the vendor's list has them or they were never added
+        // manually.
         reason!("numbers_not_removed", count = others.len()).message(format!(
             "{} of the numbers were not removed, because the vendor's list has them or they were never added manually",
             others.len()

@@ -9,7 +9,7 @@ use dnc_core::base::ids::{ShardId, VersionId};
 use dnc_core::catalog::CatalogRejection;
 use dnc_core::registry::{Objection, RegistryKind};
 use dnc_core::shard::command::ShardRejection;
-use dnc_diagnostic::{Diagnose, Diagnostic, Reason, reason};
+use dnc_diagnostic::{Diagnose, Diagnostic};
 use dnc_files::{AmbiguousChange, ListFileError};
 use dnc_proto::v1;
 
@@ -19,38 +19,52 @@ use super::messages;
 const MAX_LISTED_OBJECTIONS: usize = 5;
 
 /// Why an import failed. Nothing has changed, unless the message says otherwise.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, Failure)]
 pub enum Error {
     /// A field of the header or of a file is invalid.
     #[error(transparent)]
+    #[failure(transparent)]
     Invalid(#[from] InvalidField),
     /// The messages of the upload are missing or out of order.
     #[error("{0}")]
+    #[failure(kind = Invalid, code = "malformed_request")]
     Protocol(&'static str),
     /// The upload exceeds a size limit.
     #[error("{0}")]
+    #[failure(kind = Invalid, code = "file_too_large")]
     TooLarge(String),
     /// A file cannot be parsed as a list.
     #[error("{}; nothing was changed", format_chain(.0))]
+    #[failure(kind = list_kind(_0), reason_of = _0)]
     List(#[from] ListFileError),
     #[error("{0}: full lists and change lists must be imported separately; nothing was changed")]
+    #[failure(kind = Invalid, code = "mixed_list_kinds")]
     MixedKinds(String),
     /// The order of conflicting changes cannot be determined.
+    ///
+    /// Reference: The change lists both add and delete a number, and the order of those changes cannot be determined.
     #[error("{0}; nothing was changed")]
+    #[failure(kind = Invalid, code = "ambiguous_change")]
     Ambiguous(#[from] AmbiguousChange),
     /// The files do not match their declared coverage.
     #[error("{0}; nothing was changed")]
+    #[failure(kind = Invalid, reason_of = _0)]
     Coverage(Diagnostic),
     /// The import is incompatible with the registry or its active version.
     #[error("{0}; nothing was changed")]
+    #[failure(kind = Precondition, reason_of = _0)]
     Incompatible(Diagnostic),
     /// The version failed a safety check, and stays inactive unless an operator forces it.
+    ///
+    /// Reference: The list version failed a safety check and is not active; review it, and then force its activation or
+    /// discard it.
     #[error(
         "version {version} of {registry} is held because it failed a safety check: {}; nothing was changed by this version. {}; \
          or, if the list is correct, force its activation",
         format_objections(.objections),
         format_remedies(.objections)
     )]
+    #[failure(kind = Precondition, code = "list_held", params(registry, version = version.0))]
     Held {
         registry: String,
         /// The version that awaits review instead of being activated.
@@ -60,63 +74,88 @@ pub enum Error {
     },
     /// The version was never active, and its parent is no longer active.
     #[error("version {0} is based on a version that is no longer active; import the list again")]
+    #[failure(kind = Precondition, code = "version_superseded")]
     Outdated(VersionId),
+    /// Reference: The list version is not held for review, so it cannot be discarded.
     #[error("version {0} is not held for review, so it cannot be discarded")]
+    #[failure(kind = Precondition, code = "version_not_held")]
     NotHeld(VersionId),
     /// There is no version to roll back to.
+    ///
+    /// Reference: The registry has no earlier list version to roll back to.
     #[error("{0}; nothing was changed")]
+    #[failure(kind = Precondition, code = "no_rollback_target")]
     NoRollbackTarget(&'static str),
     #[error("there is no registry of this name")]
+    #[failure(kind = NotFound, code = "registry_not_found")]
     UnknownRegistry,
     /// The registry stores individual opt-outs instead of list versions.
+    ///
+    /// Reference: The registry stores individual opt-outs instead of lists; import the file as opt-outs.
     #[error("cannot import a list into a registry of type {0}; import the file as opt-outs instead")]
+    #[failure(kind = Precondition, code = "is_opt_out_registry")]
     OptOutRegistry(RegistryKind),
     #[error("too many imports are running (limit: {max}); try again later")]
+    #[failure(kind = Exhausted, code = "too_many_jobs", params(limit = max))]
     TooManyImports {
         /// The limit on concurrent imports.
         max: usize,
     },
     /// This router has no usable catalog yet.
     #[error("this router is not connected to the cluster yet; nothing was changed, try again shortly")]
+    #[failure(kind = Unavailable, code = "not_ready")]
     NotReady,
     #[error("the upload failed: {0}; nothing was changed")]
+    #[failure(kind = Invalid, code = "upload_interrupted")]
     UploadFailed(String),
     /// The client sent nothing for this many seconds.
     #[error("the upload timed out after {0} seconds without data; nothing was changed")]
+    #[failure(kind = Invalid, code = "upload_interrupted")]
     IdleTimeout(u64),
     #[error("the client disconnected; nothing was changed")]
+    #[failure(kind = Aborted, code = "canceled")]
     ClientDisconnected,
     #[error("this router is shutting down; nothing was changed, try again")]
+    #[failure(kind = Unavailable, code = "shutting_down")]
     ShuttingDown,
     #[error("the import timed out; nothing was changed")]
+    #[failure(kind = Unavailable, code = "timed_out")]
     TimedOut,
     /// The files cannot be written to the local spool directory.
     #[error("cannot write the upload to the router's spool directory: {0}; nothing was changed")]
+    #[failure(kind = Unavailable, code = "spool_failed")]
     Spool(#[from] std::io::Error),
     /// The meta group, which stores the cluster's catalog, did not respond. The active version is unchanged.
     #[error("the meta group did not respond; nothing was changed, try again")]
+    #[failure(kind = Unavailable, code = "meta_unavailable")]
     MetaUnavailable,
     /// The meta group rejected a catalog change.
     #[error("{0}; nothing was changed")]
+    #[failure(kind = rejection_kind(_0), reason_of = _0)]
     Rejected(CatalogRejection),
     #[error("{}; nothing was changed, try again", format_write_error(.0))]
+    #[failure(kind = Unavailable, code = "shard_unavailable")]
     Write(#[from] WriteError),
     #[error("shard {shard} rejected its part of the list: {cause}; nothing was changed")]
+    #[failure(kind = Internal, reason_of = cause)]
     ShardRejected { shard: ShardId, cause: ShardRejection },
     /// Replicas did not become ready in time, or their checksums do not match.
     #[error("{0}; nothing was changed, try again")]
+    #[failure(kind = Unavailable, code = "version_not_verified")]
     NotVerified(String),
     /// The activation may or may not have been committed.
     #[error(
         "version {0} may or may not be active, because the meta group did not respond; check with `dnc registry \
          list`, and try again if it is not"
     )]
+    #[failure(kind = Unavailable, code = "outcome_unknown")]
     ActivationUnknown(VersionId),
     /// The version is active, but some routers and nodes may not know it yet.
     #[error(
         "version {version} is active as of revision {revision}, but not all shards were notified in time: {cause}; \
          a router that is disconnected from the cluster may still use the previous version"
     )]
+    #[failure(kind = Unavailable, code = "committed_not_confirmed", params(revision))]
     NotPropagated {
         /// The version that was just activated.
         version: VersionId,
@@ -127,6 +166,7 @@ pub enum Error {
     },
     /// The count of numbers in the shards differs from the count computed from the files.
     #[error("the shards contain {actual} numbers, but {expected} were loaded; nothing was changed")]
+    #[failure(kind = Internal, code = "internal")]
     CountMismatch {
         /// The total across all shards.
         actual: u64,
@@ -135,7 +175,25 @@ pub enum Error {
     },
     /// An internal error, such as a response of the wrong type.
     #[error("unexpected response from the cluster; nothing was changed")]
+    #[failure(kind = Internal, code = "internal")]
     Unexpected,
+}
+
+fn list_kind(error: &ListFileError) -> FailureKind {
+    match error {
+        // An OS error comes from the local spool file, and does not mean that the list is invalid.
+        ListFileError::Read { source, .. } if source.raw_os_error().is_some() => FailureKind::Unavailable,
+        _ => dnc_files::failure_kind(&error.reason().code),
+    }
+}
+
+/// The kind of a rejection during an import, which can differ from the rejection's own kind.
+fn rejection_kind(rejection: &CatalogRejection) -> FailureKind {
+    match rejection {
+        CatalogRejection::UnknownRegistry | CatalogRejection::UnknownVersion => FailureKind::NotFound,
+        CatalogRejection::Superseded | CatalogRejection::IsDiscarded => FailureKind::Aborted,
+        _ => FailureKind::Precondition,
+    }
 }
 
 // === impl Error ===
@@ -187,54 +245,6 @@ impl Error {
     }
 }
 
-impl Failure for Error {
-    fn kind(&self) -> FailureKind {
-        match self {
-            Error::Invalid(_)
-            | Error::Protocol(_)
-            | Error::TooLarge(_)
-            | Error::Coverage(_)
-            | Error::MixedKinds(_)
-            | Error::Ambiguous(_)
-            | Error::UploadFailed(_)
-            | Error::IdleTimeout(_) => FailureKind::Invalid,
-            // An OS error comes from the local spool file, and does not mean that the list is invalid.
-            Error::List(ListFileError::Read { source, .. }) if source.raw_os_error().is_some() => {
-                FailureKind::Unavailable
-            }
-            Error::List(error) => dnc_files::failure_kind(&error.reason().code),
-            Error::UnknownRegistry
-            | Error::Rejected(CatalogRejection::UnknownRegistry | CatalogRejection::UnknownVersion) => {
-                FailureKind::NotFound
-            }
-            Error::Rejected(CatalogRejection::Superseded | CatalogRejection::IsDiscarded)
-            | Error::ClientDisconnected => FailureKind::Aborted,
-            Error::OptOutRegistry(_)
-            | Error::Incompatible(_)
-            | Error::Held { .. }
-            | Error::Outdated(_)
-            | Error::NotHeld(_)
-            | Error::NoRollbackTarget(_)
-            | Error::Rejected(_) => FailureKind::Precondition,
-            Error::TooManyImports { .. } => FailureKind::Exhausted,
-            Error::NotReady
-            | Error::ShuttingDown
-            | Error::TimedOut
-            | Error::Spool(_)
-            | Error::MetaUnavailable
-            | Error::Write(_)
-            | Error::NotVerified(_)
-            | Error::ActivationUnknown(_)
-            | Error::NotPropagated { .. } => FailureKind::Unavailable,
-            Error::ShardRejected { .. } | Error::CountMismatch { .. } | Error::Unexpected => FailureKind::Internal,
-        }
-    }
-
-    fn invalid_field(&self) -> Option<&InvalidField> {
-        if let Error::Invalid(error) = self { Some(error) } else { None }
-    }
-}
-
 /// Describes a failed staging write. It omits that the write may have succeeded, because the version will never be
 /// active.
 fn format_write_error(error: &WriteError) -> String {
@@ -277,42 +287,6 @@ fn format_remedies(objections: &[Objection]) -> String {
     let text = remedies.join("; ");
     let mut chars = text.chars();
     chars.next().map_or_else(String::new, |first| first.to_uppercase().chain(chars).collect())
-}
-
-impl Diagnose for Error {
-    fn reason(&self) -> Reason {
-        match self {
-            Self::Invalid(error) => error.reason(),
-            Self::Protocol(..) => reason!("malformed_request"),
-            Self::TooLarge(..) => reason!("file_too_large"),
-            Self::List(error) => error.reason(),
-            Self::MixedKinds(..) => reason!("mixed_list_kinds"),
-            Self::Ambiguous(..) => reason!("ambiguous_change"),
-            Self::Coverage(error) => error.reason(),
-            Self::Incompatible(error) => error.reason(),
-            Self::Held { registry, version, .. } => reason!("list_held", registry, version = version.0),
-            Self::Outdated(..) => reason!("version_superseded"),
-            Self::NotHeld(..) => reason!("version_not_held"),
-            Self::NoRollbackTarget(..) => reason!("no_rollback_target"),
-            Self::UnknownRegistry => reason!("registry_not_found"),
-            Self::OptOutRegistry(..) => reason!("is_opt_out_registry"),
-            Self::TooManyImports { max: limit } => reason!("too_many_jobs", limit),
-            Self::NotReady => reason!("not_ready"),
-            Self::UploadFailed(..) | Self::IdleTimeout(..) => reason!("upload_interrupted"),
-            Self::ClientDisconnected => reason!("canceled"),
-            Self::ShuttingDown => reason!("shutting_down"),
-            Self::TimedOut => reason!("timed_out"),
-            Self::Spool(..) => reason!("spool_failed"),
-            Self::MetaUnavailable => reason!("meta_unavailable"),
-            Self::Rejected(error) => error.reason(),
-            Self::Write(..) => reason!("shard_unavailable"),
-            Self::ShardRejected { cause: error, .. } => error.reason(),
-            Self::NotVerified(..) => reason!("version_not_verified"),
-            Self::ActivationUnknown(..) => reason!("outcome_unknown"),
-            Self::NotPropagated { revision, .. } => reason!("committed_not_confirmed", revision),
-            Self::CountMismatch { .. } | Self::Unexpected => reason!("internal"),
-        }
-    }
 }
 
 #[cfg(test)]

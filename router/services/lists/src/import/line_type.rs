@@ -34,6 +34,7 @@ pub fn check_files(kind: RegistryKind, lists: &ParsedLists) -> Result<(), Error>
         let detail =
             "a row has several numbers, which may be a range; load the NORANGE file, which has one number per line";
         return Err(Error::Incompatible(
+            // Reference: The file's name or content shows that it belongs in a registry of another type.
             reason!("wrong_registry_for_file", file = list.name).message(format!("{}: {detail}", list.name)),
         ));
     }

@@ -206,6 +206,8 @@ impl Imports {
             return StagingVersion::start(&self.cluster, registry, import_id, &self.options.import).await;
         }
         if !request.force || parsed.add || !matches!(parsed.lists.entries, Entries::Full(_)) {
+            // Reference: A recovered shard lacks the registry's list; force an import of the full list for all area
+            // codes.
             return Err(Error::Incompatible(reason!("list_lost", registry = registry.name).message(format!(
                 "a recovered shard lacks the list of registry {}; force an import of the full list, with the files of all \
                  area codes, because it replaces the whole list",
@@ -312,6 +314,7 @@ impl Imports {
         let Entries::Full(blocks) = &mut parsed.lists.entries else {
             return if request.remove {
                 Err(Error::Incompatible(
+                    // Reference: The operation needs a full list instead of a change list; load the full list first.
                     reason!("full_list_required").message("a removal takes a list of numbers, not a change list"),
                 ))
             } else {
@@ -345,6 +348,7 @@ impl Imports {
                 .await;
             };
             parsed.notes.push(
+                // Reference: The next full list will drop the numbers that were just added.
                 reason!("additions_not_kept")
                     .message(format!("WARNING: the next full list will drop these numbers, because {cause}")),
             );
@@ -466,6 +470,7 @@ impl ParsedImport {
     /// Returns the warnings and notes for the client.
     fn notes(&self, skipped_deletions: u64, empty_areas: &[Area], unconfirmed: &BTreeSet<Area>) -> Vec<Diagnostic> {
         let skipped_note = (skipped_deletions > 0).then(|| {
+            // Reference: Some deletions were skipped, because they are not newer than the active version.
             reason!("deletions_skipped", count = skipped_deletions).message(format!(
                 "{skipped_deletions} deletions were skipped because they are not newer than the active version; those \
                  numbers are unchanged"
@@ -474,6 +479,7 @@ impl ParsedImport {
         let confirmed: Vec<String> =
             empty_areas.iter().filter(|area| !unconfirmed.contains(area)).map(Area::to_string).collect();
         let empty_note = (!confirmed.is_empty()).then(|| {
+            // Reference: The list has no numbers in some area codes, so it treats every number there as CLEAR.
             reason!("area_codes_empty", areas = confirmed).message(format!(
                 "the list has no numbers in {}, so it treats every number there as CLEAR",
                 confirmed.join(", ")

@@ -236,6 +236,7 @@ impl Imports {
         let registry = self.versioned_registry(name).await?;
         if !registry.settings.enabled {
             return Err(Error::Incompatible(
+                // Reference: The registry is disabled, so it accepts no imports and covers no area codes; enable it.
                 reason!("registry_disabled", registry = registry.name)
                     .message("this registry is disabled; enable it before you import"),
             ));

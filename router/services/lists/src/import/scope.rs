@@ -89,6 +89,8 @@ impl ImportScope {
         }
         let area_without_file = declaration.covers.iter().find(|area| !areas.contains_key(area));
         if let Some(area) = area_without_file.filter(|_| !covers_used) {
+            // Reference: An area code was specified as covered, but no file has it; add its file, or remove it from the
+            // coverage.
             return Err(Error::Coverage(reason!("area_code_without_file", area = area.to_string()).message(format!(
                 "area code {area} was specified as covered, but every file declares its own area codes and none \
                  declares this one; add its file or remove it from the coverage"
@@ -191,6 +193,8 @@ fn outside_jurisdiction_note(jurisdiction: Jurisdiction, lists: &ParsedLists) ->
     let shown: Vec<String> = counts.keys().take(MAX_LISTED_AREAS).map(Area::to_string).collect();
     let more = if counts.len() > MAX_LISTED_AREAS { ", ..." } else { "" };
     (numbers > 0).then(|| {
+        // Reference: Some numbers are outside the registry's jurisdiction; they are listed, but the list makes no other
+        // number there CLEAR.
         reason!("numbers_outside_jurisdiction", count = numbers).message(format!(
             "{numbers} of the numbers are outside {jurisdiction} ({}{more}): they are listed, but this list makes no \
              other number there CLEAR",
@@ -216,6 +220,7 @@ fn covers_everything(
     if declaration.everywhere {
         return match partial {
             None => Ok(true),
+            // Reference: The import covers only some area codes where it must cover all, or the reverse.
             Some(list) => Err(Error::Coverage(reason!("coverage_conflict", file = list.name).message(format!(
                 "{}: the file declares specific area codes, so it cannot be imported as covering all area codes",
                 list.name
@@ -226,6 +231,7 @@ fn covers_everything(
         return Ok(false);
     };
     if must_declare || lists.kind() == ListKind::Changes {
+        // Reference: The area codes that the file covers cannot be determined; specify them, or that it covers all.
         return Err(Error::Coverage(reason!("coverage_missing", file = undeclared.name).message(format!(
             "{}: cannot determine which area codes the file covers from its name or XML tags; specify them, or \
              that it covers all of them",
@@ -233,12 +239,15 @@ fn covers_everything(
         ))));
     }
     if let Some(partial) = partial {
+        // Reference: The import must specify its area codes, because the other files or the active version cover
+        // specific ones.
         return Err(Error::Coverage(reason!("area_codes_required", file = undeclared.name).message(format!(
             "{} declares its area codes, but {} does not: specify the area codes, or import the files separately",
             partial.name, undeclared.name
         ))));
     }
     notes.push(
+        // Reference: No coverage was specified, so the files are treated as the complete list for all area codes.
         reason!("covers_everything")
             .message("no coverage was specified, so the files are treated as the complete list for all area codes"),
     );

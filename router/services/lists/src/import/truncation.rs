@@ -124,6 +124,7 @@ pub fn is_tail_cut(tail: u64, dropped: u64, before: u64) -> bool {
 pub fn notes(lists: &ParsedLists) -> Vec<Diagnostic> {
     let mut notes = Vec::new();
     if lists.ends_mid_line() {
+        // Reference: A file has no final line ending, so the download may have been cut off.
         notes
             .push(reason!("no_final_line_ending").message(
                 "a file has no final line ending; if the list has shrunk, the download may have been cut off",
@@ -132,6 +133,8 @@ pub fn notes(lists: &ParsedLists) -> Vec<Diagnostic> {
     let Entries::Full(blocks) = &lists.entries else { return notes };
     let areas: Vec<String> = ending_early(blocks).take(MAX_LISTED_AREAS).map(|area| area.to_string()).collect();
     if !areas.is_empty() {
+        // Reference: The list has no numbers in the highest exchanges of some area codes, as if it was cut off;
+        // download it again.
         notes.push(reason!("list_may_be_incomplete", areas).message(format!(
             "WARNING: the list may be incomplete: it has no number in exchanges {HIGH_EXCHANGE} to 999 of area code \
              {}, as if the download was cut off. Missing numbers are CLEAR, so download the file again and compare \

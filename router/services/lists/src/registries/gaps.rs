@@ -43,7 +43,11 @@ pub fn notes(registry: &Registry, uncovered: &[Area], today: Date) -> Vec<Diagno
         let reason = match (RegistryCoverage::from_registry(registry).availability, registry.kind) {
             (ListAvailability::Disabled, _) => reason!("registry_disabled", registry = name, areas = uncovered),
             // A federal gap cannot be waived, because each tenant's own settings require a federal list.
+            // Reference: The federal list does not cover some area codes, so numbers there are UNKNOWN; load those that
+            // you call.
             (_, RegistryKind::Federal) => reason!("federal_coverage_gap", registry = name, areas = uncovered),
+            // Reference: The registry's list does not cover some area codes, so numbers there are UNKNOWN; load or
+            // waive them.
             _ => reason!("coverage_gap", registry = name, areas = uncovered),
         };
         notes.push(
@@ -73,6 +77,7 @@ fn expired_note(registry: &Registry, coverage: &Coverage, today: Date) -> Option
         }
     }?;
     let (name, oldest) = (&registry.name, coverage.oldest_list_date()?);
+    // Reference: The registry's list has expired, so the numbers that it covers are UNKNOWN; load a newer one.
     Some(reason!("list_expired", registry = name, date = oldest.to_string()).message(format!(
         "the list in registry {name} has expired data, dated as early as {oldest}: {numbers} are UNKNOWN until \
          you load a newer list for them"
@@ -84,6 +89,8 @@ fn expired_note(registry: &Registry, coverage: &Coverage, today: Date) -> Option
 pub fn unconfirmed_note(registry: &str, areas: &BTreeSet<Area>) -> Option<Diagnostic> {
     (!areas.is_empty()).then(|| {
         let codes: Vec<String> = areas.iter().map(Area::to_string).collect();
+        // Reference: The list has no numbers in some area codes, so numbers there are UNKNOWN; load a list that has
+        // some, or force the load.
         reason!("area_codes_unconfirmed", registry, areas = codes).message(format!(
             "the list in registry {registry} has no numbers in {}: numbers there are UNKNOWN until you load a \
              list that has some or, if none are listed there, force the load",

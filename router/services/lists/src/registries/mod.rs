@@ -14,11 +14,10 @@ use std::sync::Arc;
 
 use dnc_cluster::commit::{self, ChangeError};
 use dnc_cluster::{QueryError, SharedCluster};
-use dnc_core::base::failure::{Failure, FailureKind, InvalidField};
+use dnc_core::base::failure::{Failure, InvalidField};
 use dnc_core::base::ids::RegistryId;
 use dnc_core::catalog::{Catalog, CatalogRejection};
 use dnc_core::registry::Registry;
-use dnc_diagnostic::{Diagnose, Reason, reason};
 use dnc_keyring::secrets::{SecretError, Secrets};
 use dnc_meta_client::CatalogSnapshot;
 
@@ -38,48 +37,38 @@ pub struct RegistryRef {
 }
 
 /// Why reading or changing a registry failed.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, Failure)]
 pub enum Error {
     #[error(transparent)]
+    #[failure(transparent)]
     Invalid(#[from] InvalidField),
     #[error("there is no registry of this name or ID")]
+    #[failure(kind = NotFound, code = "registry_not_found")]
     NotFound,
     /// The change was not committed, or not confirmed by all shards.
     #[error(transparent)]
+    #[failure(transparent)]
     Change(#[from] ChangeError),
     /// The registry cannot be retired, because it contains this many opt-outs.
+    ///
+    /// Reference: The registry cannot be retired while it contains opt-outs; remove them, or disable it instead.
     #[error(
         "the registry contains {0} opt-outs; remove them first, or disable the registry so that it accepts no new \
          ones"
     )]
+    #[failure(kind = Precondition, code = "registry_not_empty", params(count = _0))]
     HasOptOuts(u64),
     #[error("cannot determine whether the registry contains opt-outs: {0}; nothing was changed, try again")]
+    #[failure(kind = Unavailable, code = "shard_unavailable")]
     CountFailed(QueryError),
     /// A shard sent a response of the wrong type.
     #[error("unexpected response from a shard; nothing was changed")]
+    #[failure(kind = Internal, code = "internal")]
     Unexpected,
     /// The stored API key cannot be decrypted.
     #[error(transparent)]
+    #[failure(kind = Precondition, code = "secret_unavailable")]
     Secret(SecretError),
-}
-
-// === impl Failure for Error ===
-
-impl Failure for Error {
-    fn kind(&self) -> FailureKind {
-        match self {
-            Error::Invalid(_) => FailureKind::Invalid,
-            Error::NotFound => FailureKind::NotFound,
-            Error::Change(error) => error.kind(),
-            Error::HasOptOuts(_) | Error::Secret(_) => FailureKind::Precondition,
-            Error::CountFailed(_) => FailureKind::Unavailable,
-            Error::Unexpected => FailureKind::Internal,
-        }
-    }
-
-    fn invalid_field(&self) -> Option<&InvalidField> {
-        if let Error::Invalid(error) = self { Some(error) } else { None }
-    }
 }
 
 impl From<CatalogRejection> for Error {
@@ -125,18 +114,4 @@ impl Registries {
 /// Finds a registry by name, or else by numeric ID.
 pub(crate) fn find<'a>(catalog: &'a Catalog, name_or_id: &str) -> Option<&'a Registry> {
     catalog.registry_named(name_or_id).or_else(|| catalog.registries.get(&RegistryId(name_or_id.parse().ok()?)))
-}
-
-impl Diagnose for Error {
-    fn reason(&self) -> Reason {
-        match self {
-            Self::Invalid(error) => error.reason(),
-            Self::NotFound => reason!("registry_not_found"),
-            Self::Change(error) => error.reason(),
-            Self::HasOptOuts(count) => reason!("registry_not_empty", count),
-            Self::CountFailed(..) => reason!("shard_unavailable"),
-            Self::Unexpected => reason!("internal"),
-            Self::Secret(..) => reason!("secret_unavailable"),
-        }
-    }
 }

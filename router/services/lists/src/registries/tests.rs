@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use dnc_clock as clock;
 use dnc_cluster::testing::{FakeCluster, ProposalLoss};
+use dnc_core::base::failure::FailureKind;
 use dnc_core::catalog::tenant::{DEFAULT_TENANT_ID, ListTerms, RequiredCoverage};
 use dnc_core::catalog::{Change, Decision, NewRegistry};
 use dnc_core::number::area::AreaSet;

@@ -106,6 +106,7 @@ impl OperateApi {
             };
             return Err(Error::of(
                 Precondition,
+                // Reference: No alerts are sent, so no one is notified before a list expires; set up a destination.
                 reason!("alerts_off").message(format!("no alerts are sent, because {cause}")),
             ));
         }

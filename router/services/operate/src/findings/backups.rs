@@ -64,6 +64,8 @@ fn lost_key(status: &BackupStatus) -> Option<Finding> {
          the copy of the file that you saved"
     );
     let fix = "put the old key back in the file; or save the new file apart from the cluster, then run: dnc backup confirm-key";
+    // Reference: `backup.key_file` no longer has the key that was saved; put the old key back, or save and confirm the
+    // new file.
     Some(Finding::new(Critical, reason!("backup_key_changed", key), message, fix))
 }
 
@@ -76,6 +78,8 @@ fn cause(status: &BackupStatus) -> String {
 fn damage(status: &BackupStatus) -> Option<Finding> {
     let Integrity::Damaged { damage, .. } = &status.integrity else { return None };
     let (reason, effect) = match damage {
+        // Reference: The backup location has no backup of this cluster, so losing the cluster would lose all opt-outs;
+        // create one.
         Damage::NoBackup => (reason!("backup_missing"), "losing the cluster would lose all opt-outs".into()),
         Damage::File { file, .. } => (reason!("backup_corrupt", file), "it cannot be restored".into()),
         Damage::MissingKey(key) => (reason!("backup_key_missing", key), "this router cannot restore it".into()),
@@ -112,6 +116,7 @@ fn lag(status: &BackupStatus, now_ms: u64) -> Option<Finding> {
             true => (Critical, format!("this router has not been able to read the backup since it started{cause}")),
             false => (Warning, format!("writing to the backup location failed{cause}")),
         };
+        // Reference: Backups are failing; check the router's access to the backup location.
         return (!cause.is_empty()).then(|| Finding::new(severity, reason!("backup_failing"), message, CHECK_ACCESS));
     };
     let message = match status.recovery_point_ms {
@@ -121,6 +126,7 @@ fn lag(status: &BackupStatus, now_ms: u64) -> Option<Finding> {
         ),
         None => format!("the backup location has no usable backup of this cluster{cause}"),
     };
+    // Reference: The backup is behind, so losing the cluster would lose recent changes; check the backup location.
     Some(Finding::new(Critical, reason!("backup_lag", seconds), message, CHECK_ACCESS))
 }
 
@@ -135,6 +141,7 @@ fn unverified(status: &BackupStatus) -> Option<Finding> {
         _ => return None,
     };
     let message = format!("this router has not verified that the backup can be restored: {detail}");
+    // Reference: The router has not verified that the backup can be restored.
     Some(Finding::new(severity, reason!("backup_unverified"), message, fix))
 }
 
@@ -146,6 +153,7 @@ fn past_damage(status: &BackupStatus, now_ms: u64) -> Option<Finding> {
         let message = format!("the backup can be restored again, but at {found_at} it could not: {damage}");
         Finding::new(
             Warning,
+            // Reference: A backup was recently found damaged; find out what changes files in the backup location.
             reason!("backup_was_damaged", found_at),
             message,
             "find out what changes files in backup.place",
@@ -156,6 +164,8 @@ fn past_damage(status: &BackupStatus, now_ms: u64) -> Option<Finding> {
 fn failed_replay(inputs: &FindingInputs<'_>) -> Option<Finding> {
     let problem = inputs.catalog.recoveries.awaiting_replay().and(inputs.backup.replay_problem.as_ref())?;
     let message = format!("failed to replay the change log on the recovered shards: {problem}");
+    // Reference: The change log cannot be replayed on the recovered shards; check the router's access to the backup
+    // location.
     Some(Finding::new(Critical, reason!("recovery_replay_failing"), message, CHECK_ACCESS))
 }
 
@@ -169,6 +179,7 @@ fn replaced_cluster(id: u128, cluster: ReplacedCluster) -> Option<Finding> {
             "stop it, and bring its changes here: dnc backup restore LOCATION --latest --cluster {cluster_id} --replaces; or, \
              if both are meant to serve, run that with --copy instead"
         );
+        // Reference: The cluster that this one replaces is still serving; stop it, and restore its latest changes here.
         return Some(Finding::new(Critical, reason!("replaced_cluster_serving", cluster_id), message, fix));
     }
     if is_unreadable && missing_changes == 0 {
@@ -188,6 +199,7 @@ fn replaced_cluster(id: u128, cluster: ReplacedCluster) -> Option<Finding> {
              were added here"
         );
         let fix = format!("mark it again: dnc backup restore LOCATION --latest --cluster {cluster_id} --replaces");
+        // Reference: The cluster that this one replaces is no longer marked as replaced; mark it again.
         return Some(Finding::new(Warning, reason!("replaced_cluster_reinstated", cluster_id), message, fix));
     }
     (missing_changes > 0).then(|| {
@@ -207,6 +219,7 @@ fn other_clusters(inputs: &FindingInputs<'_>) -> Option<Finding> {
         let message = format!("the backup location also has backups of cluster {}", others.join(", "));
         let fix = "nothing, if the clusters share the location; if this one replaces that one, restore that one's backup into \
             a new cluster, and import this one's opt-outs there";
+        // Reference: The backup location also has backups of other clusters, whose opt-outs may be missing here.
         Finding::new(Warning, reason!("other_cluster_backups", cluster_ids = others), message, fix)
     })
 }

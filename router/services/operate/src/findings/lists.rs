@@ -61,6 +61,8 @@ pub fn all(inputs: &FindingInputs<'_>, tenant: Option<TenantId>) -> Vec<Finding>
     if needs_federal && !inputs.catalog.registries.values().any(is_federal) {
         findings.push(Finding::new(
             Critical,
+            // Reference: There is no federal registry, so numbers are UNKNOWN for each tenant that requires one; create
+            // it, and load its list.
             reason!("registry_missing"),
             "there is no federal registry: numbers are UNKNOWN for every tenant that requires one",
             "create one and load its list: dnc registry create NAME --type federal --jurisdiction US",
@@ -119,6 +121,7 @@ fn expiry_findings(
         let when =
             if days_left == 0 { "at the end of today (UTC)".into() } else { format!("in {}", format_days(days_left)) };
         let message = format!("the list in registry {name} expires {when}: {numbers} will be UNKNOWN");
+        // Reference: The registry's list expires soon; load a newer one.
         Finding::new(Warning, reason!("list_expiring", registry = name, days_left, areas), message, fix)
     });
     [expired, expiring]
@@ -143,6 +146,7 @@ fn future_list(
          are UNKNOWN"
     );
     let fix = format!("correct the clocks; if they are right, load the list again: {} --force", load_command(registry));
+    // Reference: The registry's list is dated in the future; correct the clocks, or load the list again.
     (list_date > today).then(|| Finding::new(Critical, reason!("list_dated_in_future", registry = name), message, fix))
 }
 
@@ -175,6 +179,7 @@ fn coverage_gap(
             format!("load one: {}", load_command(registry)),
         ),
         _ => (
+            // Reference: The registry's list does not cover all of its area codes; load those that you call.
             reason!("list_incomplete", registry = name, areas),
             "does not cover all of its area codes",
             format!("if you call there, load them: {}", load_command(registry)),
@@ -195,6 +200,7 @@ fn unloaded_litigation_list(registry: &Registry) -> Option<Finding> {
         let name = &registry.name;
         let message = format!("the litigator list {name} was never loaded: its numbers are not blocked");
         let fix = format!("load it: {}; or retire the registry", load_command(registry));
+        // Reference: The registry has never had a list; load one, or retire the registry.
         Finding::new(Warning, reason!("list_never_loaded", registry = name), message, fix)
     })
 }
@@ -228,6 +234,7 @@ fn failed_sync(registry: &Registry) -> Option<Finding> {
             format!("the last load of registry {name} failed at {}", dnc_clock::format_rfc3339(last.completed_ms));
         Finding::new(
             Warning,
+            // Reference: The registry's last sync failed; see its status for the cause, and retry.
             reason!("sync_failed", registry = name),
             message,
             format!("see why with dnc registry show {name}, then retry: {}", load_command(registry)),
@@ -273,6 +280,7 @@ fn missing_states(registries: &[&Registry], tenants: &[&Tenant]) -> Option<Findi
     let first = missing.first()?;
     Some(Finding::new(
         Warning,
+        // Reference: Some states keep their own DNC list, and none is loaded for them.
         reason!("state_list_missing", states = missing),
         format!(
             "these states keep their own DNC list, and none is loaded: {}; numbers there {effect} without it",

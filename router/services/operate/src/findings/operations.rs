@@ -16,8 +16,11 @@ const MAX_ARCHIVE_LAG_MS: i64 = 600_000;
 pub fn all(inputs: &FindingInputs<'_>) -> Vec<Finding> {
     let problem = |problem: &v1::ClusterProblem| {
         let (severity, reason) = match problem.severity.as_str() {
+            // Reference: The cluster has an outage, so some checks return UNKNOWN and some changes may fail.
             "down" => (Critical, reason!("cluster_down", cause = problem.code)),
+            // Reference: The cluster is serving, but has a problem that needs attention, whose code is in `cause`.
             "degraded" => (Critical, reason!("cluster_degraded", cause = problem.code)),
+            // Reference: The cluster has a condition that is not urgent, whose code is in `cause`.
             _ => (Info, reason!("cluster_notice", cause = problem.code)),
         };
         Finding::new(severity, reason, &problem.what, &problem.advice)
@@ -44,9 +47,11 @@ pub fn outage(inputs: &FindingInputs<'_>) -> Option<Finding> {
 fn certificate_expiry(member: &v1::ClusterMember, now_ms: u64) -> Option<Finding> {
     let expires_ms = u64::try_from(member.certificate_ends_at.as_ref()?.seconds).ok()? * 1_000;
     let (severity, reason, verb) = match expires_ms.checked_sub(now_ms) {
+        // Reference: The TLS certificate of a process has expired; renew it.
         None => (Critical, reason!("certificate_expired", address = member.address), "expired"),
         Some(..CERTIFICATE_NOTICE_MS) => (
             Warning,
+            // Reference: The TLS certificate of a process expires soon; renew it.
             reason!(
                 "certificate_expiring",
                 address = member.address,
@@ -86,6 +91,8 @@ fn archive_finding(status: &v1::AuditStatus, now_ms: u64) -> Option<Finding> {
     let cause = if status.problem.is_empty() { "archive_behind" } else { &status.problem_code };
     let message = format!("audit records are not being {}: {detail}", if status.open { "archived" } else { "written" });
     let fix = "check the routers' audit settings and their access to the archive: dnc audit status";
+    // Reference: Audit records are not being archived; check the routers' audit settings and their access to the
+    // archive.
     Some(Finding::new(Critical, reason!("archive_failing", cause), message, fix))
 }
 
@@ -94,6 +101,8 @@ fn gap_findings(inputs: &FindingInputs<'_>) -> Vec<Finding> {
         let has_log = inputs.audit.is_some_and(|status| status.entries > 0 && status.problem.is_empty());
         let message = "this router could not check the audit log for gaps";
         let fix = "run dnc audit verify against a router that has the archive";
+        // Reference: The audit log could not be checked for recent gaps; verify it through a router that has the
+        // archive.
         return Vec::from_iter(has_log.then(|| Finding::new(Info, reason!("audit_gaps_unknown"), message, fix)));
     };
     let dropped = (records > 0).then(|| {
@@ -101,12 +110,16 @@ fn gap_findings(inputs: &FindingInputs<'_>) -> Vec<Finding> {
             format!("{records} audit records were dropped in the last 24 hours, so those checks have no evidence");
         let fix =
             "find the times with dnc audit verify, and scrub those leads again; add capacity, or use strict recording";
+        // Reference: Routers dropped audit records of checks; scrub those leads again, and add capacity or use strict
+        // recording.
         Finding::new(Warning, reason!("audit_records_dropped", records), message, fix)
     });
     let missing = (gaps > 0).then(|| {
         let message = "a crash, outage or restore left a gap in the audit log in the last 24 hours, \
             so some checks may have no evidence";
         let fix = "find the times with dnc audit verify, and scrub those leads again";
+        // Reference: A crash, outage or restore left a gap in the audit log in the last 24 hours; scrub the leads of
+        // that time again.
         Finding::new(Warning, reason!("audit_records_missing", gaps), message, fix)
     });
     dropped.into_iter().chain(missing).collect()

@@ -25,6 +25,7 @@ pub fn expired_line_types(inputs: &FindingInputs<'_>, registry: &Registry) -> Op
         );
         Finding::new(
             Warning,
+            // Reference: A list of wireless or ported numbers has expired; load a newer one.
             reason!("line_type_expired", registry = registry.name, days_left = -days_overdue),
             message,
             format!("load a newer list: {}", load_command(registry)),
@@ -54,6 +55,7 @@ pub fn unenforced_closures(inputs: &FindingInputs<'_>, tenant_filter: Option<Ten
         );
         let fix = format!("dnc policy set --hours enforce --tenant {}", tenant.name);
         Some(
+            // Reference: A closure blocks no call, because the tenant does not enforce calling hours.
             Finding::new(Warning, reason!("closure_not_enforced", place = jurisdiction.to_string()), message, fix)
                 .with_subject(Some(tenant.id), &jurisdiction.to_string()),
         )
@@ -84,6 +86,8 @@ pub fn lost_attempts(inputs: &FindingInputs<'_>, tenant_filter: Option<TenantId>
         let fix =
             format!("wait, or import the recent call logs and run: dnc policy accept-attempt-gap --tenant {name}");
         Some(
+            // Reference: A restore or recovery lost the counts of call attempts, so attempt limits cannot be evaluated;
+            // wait, or import the recent call logs and accept the gap.
             Finding::new(severity, reason!("attempt_counts_lost", until), message, fix)
                 .with_subject(Some(tenant.id), name),
         )
@@ -96,7 +100,10 @@ pub fn due_exemptions(inputs: &FindingInputs<'_>) -> Vec<Finding> {
     let finding = |&(tenant, count): &(TenantId, Option<u64>)| {
         let name = &inputs.catalog.tenants.get(&tenant).filter(|_| count != Some(0))?.name;
         let (reason, count) = match count {
+            // Reference: Some exemptions have no current answer from the Reassigned Numbers Database; query it, and
+            // import the answers.
             Some(count) => (reason!("reassigned_query_due", count), dnc_core::base::digits::thousands(count)),
+            // Reference: The exemptions that need a query of the Reassigned Numbers Database have not been counted yet.
             None => (reason!("reassigned_count_unknown"), "not counted yet".into()),
         };
         let message = format!(

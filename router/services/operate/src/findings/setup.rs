@@ -87,6 +87,7 @@ impl Setup {
         let failing = |problem| {
             Finding::new(
                 Warning,
+                // Reference: Alerts are not being delivered; check their destination.
                 reason!("alerts_failing"),
                 format!("alerts are not being delivered: {problem}"),
                 ALERTS,
@@ -97,32 +98,42 @@ impl Setup {
             let problem = if self.storage.is_some() { in_server_terms(problem) } else { problem.clone() };
             let message =
                 format!("the new certificate is not in use, and must be corrected before a restart: {problem}");
+            // Reference: The server's new certificate is not in use; correct it before the next restart.
             Finding::new(Warning, reason!("certificate_not_loaded"), message, INSTALL)
         }));
         findings.extend(self.certificate_problem.iter().map(|problem| {
             let message = format!("browsers and dialers reject the server's certificate: {problem}");
+            // Reference: Browsers and dialers reject the server's certificate; install a valid one.
             Finding::new(Critical, reason!("certificate_rejected"), message, INSTALL)
         }));
         let Some(storage) = &self.storage else { return findings };
         findings.extend(storage.disconnected.then(|| {
             let message = "the backup disk is not connected: nothing is backed up or archived, and the server would not \
                 start again without it";
+            // Reference: The disk with the backups is not connected; reconnect it.
             Finding::new(Critical, reason!("backup_disk_disconnected"), message, RECONNECT)
         }));
         findings.extend(
+            // Reference: The server that this one replaces has changes that the backup lacked, and the message says how
+            // to get them.
             (!storage.missing_changes.is_empty())
                 .then(|| Finding::new(Critical, reason!("backup_lacked_changes"), &storage.missing_changes, BACKUPS)),
         );
         let candidates = [
+            // Reference: The server cannot use its backup location, and the message says why.
             (!storage.problem.is_empty(), reason!("backup_setup_failed"), storage.problem.as_str(), BACKUPS),
             (
                 storage.on_same_disk,
+                // Reference: The backups are on the server's own disk, and would be lost with it; choose another
+                // location.
                 reason!("backup_on_same_disk"),
                 "backups are not safe yet: they are on the server's own disk, and would be lost with it",
                 BACKUPS,
             ),
             (
                 !storage.recovery_file_saved,
+                // Reference: The current recovery file has not been downloaded, and backups cannot be restored without
+                // it.
                 reason!("backup_recovery_file_unsaved"),
                 "the current recovery file has not been downloaded: backups cannot be restored without it",
                 BACKUPS,

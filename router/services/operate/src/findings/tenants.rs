@@ -81,6 +81,8 @@ fn settings_findings(
         findings.push(
             Finding::new(
                 Warning,
+                // Reference: A registry is at a rollout stage, so the gate does not block all of its numbers; enforce
+                // it.
                 reason!("rollout_not_enforced", registry = name, stage = stage.to_string()),
                 message,
                 format!("enforce it: dnc rollout set {name} enforce{tenant_flag}"),
@@ -106,6 +108,7 @@ fn expiring_keys(keys: Vec<&KeyRecord>, now_ms: u64) -> Vec<Finding> {
         );
         Finding::new(
             Warning,
+            // Reference: An API key expires soon; rotate it.
             reason!("key_expiring", key = key.id.to_string()),
             message,
             format!("replace it: dnc key rotate {}", key.id),
@@ -125,10 +128,12 @@ fn webhook_findings(webhook: &v1::Webhook, now_ms: u64, tenant_flag: &str) -> Ve
     let description = format!("has been failing since {}: its events are not delivered", webhook.failing_since);
     let (reason, fix) = if matches!(&*webhook.problem_code, "no_router" | "cannot_start") {
         (
+            // Reference: No router is delivering the webhook's events; see its status for the cause.
             reason!("webhook_stalled", webhook = name),
             format!("no router runs its delivery; see why with dnc webhook list{tenant_flag}"),
         )
     } else {
+        // Reference: Deliveries to the webhook are failing; see its delivery log, and fix the receiver.
         (reason!("webhook_failing", webhook = name), format!("{log_hint}, and fix the receiver"))
     };
     add(webhook.state == "failing", Critical, reason, description, fix);
@@ -141,6 +146,7 @@ fn webhook_findings(webhook: &v1::Webhook, now_ms: u64, tenant_flag: &str) -> Ve
     add(
         webhook.state == "paused",
         severity,
+        // Reference: The webhook is paused, so its events are not delivered; resume it.
         reason!("webhook_paused", webhook = name),
         format!("{description}: its events are not delivered"),
         fix,
@@ -149,6 +155,7 @@ fn webhook_findings(webhook: &v1::Webhook, now_ms: u64, tenant_flag: &str) -> Ve
     add(
         webhook.parked > 0,
         Warning,
+        // Reference: Some events of the webhook are parked after failed deliveries; fix the receiver, or skip them.
         reason!("webhook_parked", webhook = name, count = webhook.parked),
         description,
         format!("{log_hint}; fix the receiver, or use dnc webhook skip {name} EVENT_ID{tenant_flag}"),
@@ -157,6 +164,7 @@ fn webhook_findings(webhook: &v1::Webhook, now_ms: u64, tenant_flag: &str) -> Ve
     add(
         !webhook.missed_events_at.is_empty(),
         Critical,
+        // Reference: The webhook missed events; resync it.
         reason!("webhook_missed_events", webhook = name),
         description,
         format!("send them all again: dnc webhook resync {name}{tenant_flag}"),
@@ -167,6 +175,7 @@ fn webhook_findings(webhook: &v1::Webhook, now_ms: u64, tenant_flag: &str) -> Ve
     add(
         is_behind,
         Warning,
+        // Reference: The webhook has a backlog of events; wait, or make the receiver faster.
         reason!("webhook_backlog", webhook = name),
         description,
         "wait, or make the receiver faster; new single opt-outs go first".into(),
@@ -178,6 +187,7 @@ fn webhook_findings(webhook: &v1::Webhook, now_ms: u64, tenant_flag: &str) -> Ve
     add(
         is_rejecting,
         Warning,
+        // Reference: An inbound webhook rejected requests, which may have been opt-outs; see its status for the cause.
         reason!("inbound_refused", webhook = name),
         description,
         format!("see why with dnc webhook list{tenant_flag}"),

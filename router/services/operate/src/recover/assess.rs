@@ -113,14 +113,19 @@ impl Assessment {
         let mut warnings: Vec<Diagnostic> = Vec::new();
         if !shards.is_empty() {
             let loss = if snapshot.catalog.backup_key.is_some() { REPLAY_WARNINGS } else { LOSS_WARNINGS };
+            // Reference: A recovery without a quorum can lose acknowledged changes, and the message says what to
+            // expect.
             warnings.extend(loss.iter().chain(WARNINGS).map(|text| reason!("recovery_loses_data").message(*text)));
             warnings.extend((!self.abandoned.is_empty()).then(|| {
+                // Reference: Some shards cannot be recovered, and their data stays lost even if the lost nodes come
+                // back.
                 reason!("shards_unrecoverable").message(format!(
                     "{} cannot be recovered, and the replicas on the lost nodes are abandoned too: that data \
                      stays lost even if the nodes come back",
                     confirmation_text(&self.abandoned, &BTreeSet::new())
                 ))
             }));
+            // Reference: Something prevents the recovery as requested, and the message says what.
             warnings.extend(blocker.iter().map(|text| reason!("recovery_incomplete").message(text)));
         }
         v1::RecoveryPreview {
@@ -140,6 +145,8 @@ impl Assessment {
 fn unrecoverable_shard(shard: ShardId, undecided: Option<NodeId>) -> v1::UnrecoverableShard {
     let (diagnostic, advice) = match undecided {
         Some(node) => (
+            // Reference: A node is reachable but is not running its replica of the shard, so the replica may still
+            // exist; wait, or check its log.
             reason!("replica_not_running", node).message(format!(
                 "node {node} is reachable but is not running its replica, so the replica may still exist"
             )),
@@ -147,6 +154,7 @@ fn unrecoverable_shard(shard: ShardId, undecided: Option<NodeId>) -> v1::Unrecov
              its data is gone, stop it so that it counts as lost",
         ),
         None => (
+            // Reference: No replica of the shard survives; restore the last backup into a new cluster.
             reason!("no_surviving_replica").message("no replica survives"),
             "this cluster cannot recover the shard: restore the last backup into a new cluster (dnc backup \
              restore), and re-import the opt-outs received since then",

@@ -61,6 +61,8 @@ impl OptOutsApi {
             && has_ids
             && self.exemptions.list(tenant, &revoked.number.to_string()).await?.1.iter().any(is_active)
         {
+            // Reference: Nothing was revoked, and the number still has an active exemption; check the ID, or omit it to
+            // revoke all.
             notes.push(reason!("exemption_still_active").message(
                 "nothing was revoked, and this number still has an active exemption; check the ID, or omit it to revoke all",
             ));
@@ -70,6 +72,7 @@ impl OptOutsApi {
             let others =
                 self.exemptions.exempt_tenants(revoked.number).await.into_iter().filter(|name| *name != own_name);
             notes.extend(others.map(|name| {
+                // Reference: Another tenant has an exemption for the number; name that tenant to revoke it.
                 reason!("exempt_for_other_tenant", tenant = name)
                     .message(format!("tenant {name} has an exemption for this number; to revoke it, name that tenant"))
             }));

@@ -99,6 +99,8 @@ fn parse_grant(mut grant: Grant, id: RequestId, tenant: TenantId) -> Result<(Pho
     }
     grant.brand = grant.brand.trim().into();
     if !grant.brand.is_empty() && scope_name::key(&grant.brand).is_none() {
+        // Reference: A brand, campaign or scope name is a placeholder or is not declared; use the real name, or leave
+        // it empty.
         return Err(InvalidField::new("brand", "is a placeholder: name the brand, or leave it empty for all brands")
             .with_code("placeholder_name"));
     }

@@ -3,6 +3,7 @@
 
 use super::*;
 use dnc_cluster::testing::{FakeCluster, WriteMode};
+use dnc_core::base::failure::{Failure, FailureKind};
 use dnc_core::catalog::tenant::DEFAULT_TENANT_ID as TENANT;
 
 fn new_service(fake: &FakeCluster) -> Exemptions {

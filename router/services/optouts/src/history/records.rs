@@ -34,6 +34,7 @@ pub fn entry_namespace(request_id: RequestId, import: Option<RequestId>) -> Requ
 /// The same request adds nothing twice, although its opt-outs are acknowledged again.
 fn repeated_opt_outs(job: &Job) -> Option<Diagnostic> {
     let date = &crate::suppress::format_time(job.finished_ms.filter(|_| job.kind == JobKind::OptOuts)?)[..10];
+    // Reference: The same opt-out file was already imported; check its export if it should have new opt-outs.
     Some(reason!("opt_outs_imported_before", date).message(format!(
         "this file was already imported on {date}, and adds nothing twice; if it should have new opt-outs, check its export"
     )))
@@ -75,6 +76,7 @@ impl History {
         let jobs = self.latest(tenant, JobKind::Reassigned).await?;
         Ok(jobs.iter().find(|job| job.undo.is_none() && job.details.sha256 == sha256).map(|job| {
             let (id, date) = (job.id.to_string(), &crate::suppress::format_time(job.started_ms)[..10]);
+            // Reference: The same answers were already imported; undo this import if it gave old answers a new date.
             reason!("answers_imported_before", id, date).message(format!(
                 "the same file was imported on {date}, as import {id}; \
                  if you gave old answers a new date, undo this import"
@@ -108,12 +110,17 @@ impl History {
             let (id, date) = (job.id.to_string(), &crate::suppress::format_time(job.started_ms)[..10]);
             let verb = if job.finished_ms.is_some() { "imported" } else { "tried" };
             match shift_s(&job).is_some() {
+                // Reference: The first call differs by whole hours from that of an earlier import; undo that import if
+                // it was the same log in another time zone.
                 true if !is_same(&job) => reason!("call_log_may_be_shifted", id, date).message(format!(
                     "this file's first call differs by whole hours from that of import {id} on {date}; if that was the same log in another time zone, its calls count twice until you undo it"
                 )),
+                // Reference: The call log was already imported with another time zone or format, so nothing was
+                // recorded; replace that import to correct its times.
                 true => reason!("call_log_times_differ", id, date).message(format!(
                     "this file was already imported on {date} with another time zone or format, so its calls would count twice; nothing was recorded. To correct the times, replace import {id}"
                 )),
+                // Reference: The same call log was already imported, and no call counts twice.
                 false => reason!("call_log_imported_before", id, date)
                     .message(format!("this file was already {verb} on {date}, as import {id}; no call counts twice")),
             }

@@ -73,6 +73,8 @@ impl History {
         tracing::info!(write = %target.id(), dry_run, ?counts, "undo of an import finished");
         let mut result = undo_result(counts, dry_run);
         result.diagnostics.extend(job.details.counts.iter().find(|(name, _)| *name == "refusals").map(|(_, count)| {
+            // Reference: The undo takes back the file's refusals, so those numbers can become CLEAR again; import those
+            // rows again if they were real.
             reason!("undo_takes_back_refusals", count = *count).message(format!(
                 "numbers that refused calls in this file, and can become CLEAR again: {count}; a refusal that another import had too stays. If their refusals were real, import those rows again"
             ))

@@ -66,6 +66,8 @@ impl Suppressions {
     /// store it.
     pub(super) async fn date_warning(&self, has_date: bool) -> Option<Diagnostic> {
         (has_date && !self.cluster.wait_for_level(LEVEL_5).await).then(|| {
+            // Reference: The opt-out is dated today, because request dates are not stored until the cluster's upgrade
+            // is finished.
             reason!("request_date_not_stored").message(
                 "the request date was not stored, because the cluster's upgrade is not finalized; the opt-out is \
              dated today",

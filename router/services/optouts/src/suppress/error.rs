@@ -7,45 +7,66 @@ use dnc_core::base::ids::RequestId;
 use dnc_core::catalog::CatalogRejection;
 use dnc_core::registry::RegistryKind;
 use dnc_core::shard::command::{ShardRejection, ShardReply};
-use dnc_diagnostic::{Diagnose, Diagnostic, Reason, reason};
+use dnc_diagnostic::Diagnostic;
 
 /// An error from reading or writing opt-outs or exemptions.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, Failure)]
 pub enum Error {
     #[error(transparent)]
+    #[failure(transparent)]
     Invalid(#[from] InvalidField),
     /// Some items of a bulk request are invalid. Nothing was written.
+    ///
+    /// Reference: Some items of a bulk request are invalid, so nothing was written.
     #[error(
         "invalid items: {}, the first at position {}; nothing was written",
         .0.len(),
         .0.first().map_or(0, |fault| fault.position)
     )]
+    #[failure(
+        kind = Invalid,
+        code = "invalid_items",
+        params(count = _0.len(), cause = _0.first().map(|item| item.error.reason().code).unwrap_or_default())
+    )]
     InvalidItems(Vec<ItemError>),
     /// An uploaded file that cannot be applied; nothing was written.
     #[error("{0}")]
+    #[failure(kind = dnc_files::failure_kind(&_0.code), reason_of = _0)]
     InvalidFile(Diagnostic),
     /// The registry does not exist, or belongs to another tenant.
     #[error("no registry has this name")]
+    #[failure(kind = NotFound, code = "registry_not_found")]
     UnknownRegistry,
     /// The registry is imported from list files, so it has no individual entries.
     #[error("a registry of type {0} is loaded from list files and has no individual entries")]
+    #[failure(kind = Precondition, code = "not_for_registry_type")]
     ImportedRegistry(RegistryKind),
     /// The registry is retired or disabled. It accepts no new entries, but its existing ones still block calls.
     #[error("this registry is {0} and accepts no new entries; its existing entries still apply")]
+    #[failure(kind = Precondition, code = "registry_inactive")]
     RegistryInactive(&'static str),
     /// The number has opt-outs in these scopes, and the removal did not specify one.
+    ///
+    /// Reference: The number has opt-outs in several scopes; set `scope` to the one to remove, or to `all`.
     #[error(
         "the number has active opt-outs in several scopes: {}; set `scope` to the one to remove, or to `all`",
         .0.join(", ")
     )]
+    #[failure(kind = Precondition, code = "several_scopes", params(scopes = _0))]
     SeveralScopes(Vec<String>),
+    /// Reference: The opt-out was not removed, because it is not older than the opt-in; for a new opt-in, remove the
+    /// number separately.
     #[error(
         "not removed: the opt-in or first removal on {opted_in} is not later than the opt-out of {opted_out}; for a new opt-in, remove this number separately"
     )]
+    #[failure(kind = Precondition, code = "opted_out_after_opt_in")]
     OptedOutSince { opted_out: String, opted_in: String },
     #[error(transparent)]
+    #[failure(kind = rejection_kind(_0), reason_of = _0)]
     Rejected(ShardRejection),
+    /// Reference: The write failed and changed nothing; it is safe to retry.
     #[error("{reason}; nothing was changed, so it is safe to retry (request_id {request_id})")]
+    #[failure(kind = Unavailable, code = "write_not_applied", params(request_id = request_id.to_string()))]
     NotApplied {
         /// The cause of the failure.
         reason: String,
@@ -56,40 +77,53 @@ pub enum Error {
         "the write was not confirmed in time and may have been applied; it is safe to retry with request_id \
          {request_id}"
     )]
+    #[failure(kind = Unavailable, code = "outcome_unknown", params(request_id = request_id.to_string()))]
     OutcomeUnknown {
         /// The ID that makes a retry idempotent.
         request_id: RequestId,
     },
     /// Like [`Error::OutcomeUnknown`], for a write that is safe to retry without a request ID.
     #[error("the write was not confirmed in time and may have been applied; it is safe to retry")]
+    #[failure(kind = Unavailable, code = "outcome_unknown")]
     Unconfirmed,
     /// Some processes in the cluster do not support the operation yet.
     #[error(transparent)]
+    #[failure(kind = Precondition, reason_of = _0)]
     LevelTooLow(CatalogRejection),
     #[error("the tenant is under a legal hold; nothing can be erased until it is lifted")]
+    #[failure(kind = Precondition, code = "legal_hold")]
     LegalHold,
     /// The latest catalog could not be read to check for a legal hold.
     #[error("cannot check for a legal hold, so nothing was erased: {0}")]
+    #[failure(kind = _0.kind(), code = "meta_unavailable")]
     HoldCheckFailed(#[source] ChangeError),
     #[error("this router has not loaded the catalog yet; nothing was changed, so it is safe to retry")]
+    #[failure(kind = Unavailable, code = "not_ready")]
     NotReady,
     /// The registry is unavailable until the restore finishes.
     #[error("a backup is being restored; nothing was changed, so retry until the restore has finished")]
+    #[failure(kind = Unavailable, code = "restore_in_progress")]
     Restoring,
     /// The change could conflict with the backup's exemptions.
     #[error(
         "exemptions cannot be changed until the cluster is restored from its backup; nothing was changed, so retry later"
     )]
+    #[failure(kind = Unavailable, code = "awaiting_restore")]
     NotRestored,
     #[error("{0}; try again")]
+    #[failure(kind = Unavailable, code = "shard_unavailable")]
     Query(#[from] QueryError),
     /// Too many concurrent exports and imports.
     #[error(
         "this router runs at most {0} exports and imports at a time, and this tenant's share of them is in use; retry later"
     )]
+    #[failure(kind = Exhausted, code = "too_many_jobs", params(limit = _0))]
     Busy(usize),
     /// A line of an import cannot be parsed.
+    ///
+    /// Reference: A line of the export cannot be parsed; correct it, and import the whole file again, which is safe.
     #[error("line {line}: {detail}; {imported} earlier entries were imported, and it is safe to import them again")]
+    #[failure(kind = Invalid, code = "invalid_export_line", params(line, applied = imported))]
     InvalidLine {
         /// The 1-based line number.
         line: u64,
@@ -99,7 +133,10 @@ pub enum Error {
         imported: u64,
     },
     /// An import stopped partway.
+    ///
+    /// Reference: The import stopped partway; it is safe to retry the whole import.
     #[error("{reason}; {imported} entries were imported, and it is safe to retry the whole import")]
+    #[failure(kind = Unavailable, code = "import_stopped", params(applied = imported))]
     ImportStopped {
         /// The cause of the failure.
         reason: String,
@@ -107,25 +144,52 @@ pub enum Error {
         imported: u64,
     },
     /// An export stopped partway, so the data sent is incomplete.
+    ///
+    /// Reference: The export ended early, so the data received is incomplete; export again.
     #[error("the export ended early: {0}")]
+    #[failure(kind = Unavailable, code = "export_incomplete")]
     ExportIncomplete(String),
+    /// Reference: No import or scrub of the tenant has this ID.
     #[error("no import or scrub has this ID")]
+    #[failure(kind = NotFound, code = "import_not_found")]
     UnknownImport,
+    /// Reference: The import has finished or was undone, or its record does not match the request; start a new import.
     #[error("this import has finished or was undone, or its record has another kind, source or mode; start a new one")]
+    #[failure(kind = Precondition, code = "import_not_running")]
     ImportNotRunning,
+    /// Reference: Only imports of opt-outs, exemptions and calls can be undone.
     #[error(
         "only imports of opt-outs, exemptions and calls can be undone, but this record's kind is {0}; to reverse a removal, search the removed opt-outs, and add only those numbers again"
     )]
+    #[failure(kind = Precondition, code = "import_not_undoable")]
     NotUndoable(&'static str),
+    /// Reference: The number has no such opt-out.
     #[error("the number has no such opt-out")]
+    #[failure(kind = NotFound, code = "opt_out_not_found")]
     UnknownOptOut,
     /// An undo must name its opt-out. These are some of the IDs that can be undone.
+    ///
+    /// Reference: The number has had several opt-outs; name the one to undo by its ID.
     #[error("the number has had several opt-outs, so name the one to undo by its ID: [{}]", .0.join(", "))]
+    #[failure(kind = Precondition, code = "several_opt_outs", params(ids = _0))]
     SeveralOptOuts(Vec<String>),
+    /// Reference: The undo stopped partway; repeat it to resume.
     #[error("the undo stopped partway ({0}); repeat it to resume")]
+    #[failure(kind = Unavailable, code = "undo_stopped")]
     UndoStopped(String),
     #[error("the shard returned an unexpected response")]
+    #[failure(kind = Internal, code = "internal")]
     Unexpected,
+}
+
+/// A command that a correct router never sends is an internal error, not the client's.
+fn rejection_kind(rejection: &ShardRejection) -> FailureKind {
+    match rejection {
+        ShardRejection::WrongShard | ShardRejection::InvalidBatchSize(_) | ShardRejection::InvalidBlocks => {
+            FailureKind::Internal
+        }
+        _ => FailureKind::Precondition,
+    }
 }
 
 /// The validation error of one item in a bulk request.
@@ -152,87 +216,5 @@ pub(crate) fn write_result(
             | WriteError::Fenced(_)),
         ) => Err(Error::NotApplied { reason: error.to_string(), request_id }),
         Err(WriteError::OutcomeUnknown(_) | WriteError::InvalidReply(_)) => Err(Error::OutcomeUnknown { request_id }),
-    }
-}
-
-// === impl Failure for Error ===
-
-impl Failure for Error {
-    fn kind(&self) -> FailureKind {
-        match self {
-            Error::InvalidFile(error) => dnc_files::failure_kind(&error.code),
-            Error::Invalid(_) | Error::InvalidItems(_) | Error::InvalidLine { .. } => FailureKind::Invalid,
-            Error::UnknownRegistry | Error::UnknownImport | Error::UnknownOptOut => FailureKind::NotFound,
-            Error::ImportedRegistry(_)
-            | Error::RegistryInactive(_)
-            | Error::SeveralScopes(_)
-            | Error::OptedOutSince { .. }
-            | Error::ImportNotRunning
-            | Error::NotUndoable(_)
-            | Error::SeveralOptOuts(_)
-            | Error::LevelTooLow(_) => FailureKind::Precondition,
-            Error::Rejected(
-                ShardRejection::WrongShard | ShardRejection::InvalidBatchSize(_) | ShardRejection::InvalidBlocks,
-            )
-            | Error::Unexpected => FailureKind::Internal,
-            Error::Rejected(_) | Error::LegalHold => FailureKind::Precondition,
-            Error::HoldCheckFailed(error) => error.kind(),
-            Error::Busy(_) => FailureKind::Exhausted,
-            Error::NotApplied { .. }
-            | Error::OutcomeUnknown { .. }
-            | Error::Unconfirmed
-            | Error::NotReady
-            | Error::NotRestored
-            | Error::Restoring
-            | Error::Query(_)
-            | Error::UndoStopped(_)
-            | Error::ImportStopped { .. }
-            | Error::ExportIncomplete(_) => FailureKind::Unavailable,
-        }
-    }
-
-    fn invalid_field(&self) -> Option<&InvalidField> {
-        if let Error::Invalid(error) = self { Some(error) } else { None }
-    }
-}
-
-impl Diagnose for Error {
-    fn reason(&self) -> Reason {
-        match self {
-            Self::NotApplied { request_id, .. } => reason!("write_not_applied", request_id = request_id.to_string()),
-            Self::OutcomeUnknown { request_id } => reason!("outcome_unknown", request_id = request_id.to_string()),
-            Self::Invalid(error) => error.reason(),
-            Self::Rejected(error) => error.reason(),
-            Self::NotReady => reason!("not_ready"),
-            Self::NotRestored => reason!("awaiting_restore"),
-            Self::Query(..) => reason!("shard_unavailable"),
-            Self::Unexpected => reason!("internal"),
-            Self::InvalidItems(errors) => reason!(
-                "invalid_items",
-                count = errors.len(),
-                cause = errors.first().map(|item| item.error.reason().code).unwrap_or_default()
-            ),
-            Self::InvalidFile(error) => error.reason(),
-            Self::UnknownRegistry => reason!("registry_not_found"),
-            Self::ImportedRegistry(..) => reason!("not_for_registry_type"),
-            Self::RegistryInactive(..) => reason!("registry_inactive"),
-            Self::SeveralScopes(scopes) => reason!("several_scopes", scopes),
-            Self::OptedOutSince { .. } => reason!("opted_out_after_opt_in"),
-            Self::Unconfirmed => reason!("outcome_unknown"),
-            Self::LevelTooLow(error) => error.reason(),
-            Self::UnknownImport => reason!("import_not_found"),
-            Self::ImportNotRunning => reason!("import_not_running"),
-            Self::NotUndoable(..) => reason!("import_not_undoable"),
-            Self::UnknownOptOut => reason!("opt_out_not_found"),
-            Self::SeveralOptOuts(ids) => reason!("several_opt_outs", ids),
-            Self::UndoStopped(..) => reason!("undo_stopped"),
-            Self::LegalHold => reason!("legal_hold"),
-            Self::HoldCheckFailed(..) => reason!("meta_unavailable"),
-            Self::Restoring => reason!("restore_in_progress"),
-            Self::Busy(limit) => reason!("too_many_jobs", limit),
-            Self::InvalidLine { line, imported: applied, .. } => reason!("invalid_export_line", line, applied),
-            Self::ImportStopped { imported: applied, .. } => reason!("import_stopped", applied),
-            Self::ExportIncomplete(..) => reason!("export_incomplete"),
-        }
     }
 }

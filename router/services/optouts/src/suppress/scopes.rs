@@ -18,9 +18,11 @@ pub fn normalize(catalog: &Catalog, entry: &mut Suppression) -> Option<Diagnosti
     let options = &catalog.tenants.get(&entry.tenant)?.options;
     if !options.recognizes(&entry.scope) {
         entry.scope = Scope::Tenant;
+        // Reference: The brand or campaign was not recognized, so the opt-out applies to the whole tenant.
         return Some(reason!("scope_widened").message(WIDENED_WARNING));
     }
     let is_narrow = matches!(entry.scope, Scope::Campaign(_)) && entry.origin == Origin::Consumer;
+    // Reference: The consumer's opt-out applies to one campaign only, so other campaigns can still call the number.
     (is_narrow && !options.opt_outs_across_campaigns)
         .then(|| reason!("campaign_only_opt_out").message(CAMPAIGN_ONLY_WARNING))
 }

@@ -1,39 +1,27 @@
 //! Why scrub results cannot be stored, read or erased.
 
-use dnc_core::base::failure::{Failure, FailureKind};
-use dnc_diagnostic::{Diagnose, Reason, reason};
+use dnc_core::base::failure::Failure;
 
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, Failure)]
 pub enum StoreError {
+    /// Reference: The router does not store the results of this scrub; save them from the response, or scrub the file
+    /// again.
     #[error("the results of this job are not kept, because {0}")]
+    #[failure(kind = NotFound, code = "results_not_kept")]
     NotKept(&'static str),
+    /// Reference: The stored scrub results cannot be read or erased, and the message says why.
     #[error("cannot access the stored scrub results: {0}")]
+    #[failure(kind = Unavailable, code = "results_unavailable")]
     Storage(#[from] dnc_audit::Error),
     #[error("cannot read the scrub results: {0}")]
+    #[failure(kind = Unavailable, code = "results_unavailable")]
     Spool(#[from] std::io::Error),
     #[error("the stored scrub results are corrupt, or their key is not in scrub_results.key_file")]
+    #[failure(kind = Precondition, code = "results_unavailable")]
     Key,
     #[error("scrub results cannot be erased from a bucket with versioning; set scrub_results.location to one without")]
+    #[failure(kind = Precondition, code = "results_unavailable")]
     Versioned,
 }
 
 dnc_api::from_failures!(StoreError);
-
-impl Failure for StoreError {
-    fn kind(&self) -> FailureKind {
-        match self {
-            Self::NotKept(_) => FailureKind::NotFound,
-            Self::Storage(_) | Self::Spool(_) => FailureKind::Unavailable,
-            Self::Key | Self::Versioned => FailureKind::Precondition,
-        }
-    }
-}
-
-impl Diagnose for StoreError {
-    fn reason(&self) -> Reason {
-        match self {
-            Self::NotKept(_) => reason!("results_not_kept"),
-            _ => reason!("results_unavailable"),
-        }
-    }
-}

@@ -40,6 +40,7 @@ impl TenantsApi {
             let search = v1::SearchExemptionsRequest { source, limit: 1, ..Default::default() };
             let result = self.exemptions.search(tenant, &search).await;
             if result.is_ok_and(|page| page.exemptions.is_empty() && page.cursor.is_empty()) {
+                // Reference: No exemption has this source yet; check its spelling.
                 let note = reason!("exemption_source_unused", source = search.source)
                     .message(format!("no exemption has the source {:?} yet; check its spelling", search.source));
                 settings.notes.push(note.to_string());

@@ -32,7 +32,8 @@ pub fn apply(
 ) -> Result<TenantOptions, InvalidField> {
     if *patch == (v1::PoliciesPatch { global: patch.global, ..Default::default() }) {
         return Err(
-            InvalidField::new("policies", "specify at least one setting, rule or closure").with_code("empty_patch")
+            // Reference: The update specifies nothing to change.
+            InvalidField::new("policies", "specify at least one setting, rule or closure").with_code("empty_patch"),
         );
     }
     let has_modes = patch.accept_attempt_gap

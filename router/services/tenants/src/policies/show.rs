@@ -177,11 +177,14 @@ fn notes(view: &View, tenant: &Tenant, today: Date) -> Vec<Diagnostic> {
         return notes;
     }
     if settings.defaults.technology.is_none() {
+        // Reference: There is no default technology, so a call that names none counts as prerecorded and needs consent.
         notes.push(reason!("default_technology_missing").message(
             "there is no default technology, so a call that names none counts as prerecorded and needs consent",
         ));
     }
     if settings.consent == PolicyMode::Enforce && settings.defaults.channel.is_none() {
+        // Reference: There is no default channel, so a call that names none also needs the consent that some states
+        // require for a text.
         notes.push(reason!("default_channel_missing").message(
             "there is no default channel, so a call that names none also needs the consent that some states require for a text",
         ));
@@ -200,6 +203,7 @@ fn notes(view: &View, tenant: &Tenant, today: Date) -> Vec<Diagnostic> {
     };
     let missing: Vec<_> = RegistryKind::ALL.into_iter().filter(lacks).map(RegistryKind::as_str).collect();
     if !missing.is_empty() {
+        // Reference: Every number counts as wireless, because the tenant is not subscribed to current line type lists.
         notes.push(reason!("line_types_missing", types = missing).message(format!(
             "every number counts as wireless, because the tenant is not subscribed to a current list of type {}",
             missing.join(", ")

@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use dnc_clock::now_ms;
 use dnc_core::base::failure::{Failure, FailureKind};
-use dnc_diagnostic::{Diagnose, Reason, reason};
 use parking_lot::Mutex;
 use reqwest::header::{ACCEPT, CONTENT_TYPE};
 use reqwest::{Client, RequestBuilder, StatusCode};
@@ -77,27 +76,50 @@ pub struct Credentials {
 }
 
 /// Why a sign-in failed.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, Failure)]
 pub enum SignInError {
     /// The provider is down, or the settings are wrong.
+    ///
+    /// Reference: The identity provider is down, or the router's settings for it are wrong.
     #[error("cannot use the identity provider: {0}")]
+    #[failure(kind = Unavailable, code = "identity_provider_unavailable")]
     Provider(String),
     /// The provider rejected the code, the refresh token or the client.
+    ///
+    /// Reference: The identity provider rejected the sign-in, or the code verifier is invalid; sign in again.
     #[error("the identity provider rejected the request: {0}")]
+    #[failure(kind = Invalid, code = "sign_in_rejected")]
     Rejected(String),
     /// The provider's tokens are not valid here.
+    ///
+    /// Reference: The token failed validation or grants no access to this cluster, and the message says why.
     #[error("the identity provider signed you in, but {0}")]
+    #[failure(kind = sign_in_kind(_0), code = "invalid_token")]
     Token(TokenError),
     #[error("the identity provider's ID token is not valid for jwt.client_id: {0}")]
+    #[failure(kind = sign_in_kind(_0), code = "invalid_token")]
     IdToken(TokenError),
     /// Changes would be recorded under that address.
+    ///
+    /// Reference: The identity provider has not verified the user's email address; verify it, and sign in again.
     #[error("the identity provider has not verified your email address; verify it, and sign in again")]
+    #[failure(kind = Forbidden, code = "email_not_verified")]
     UnverifiedEmail,
     #[error("code_verifier must have 43 to 128 characters")]
+    #[failure(kind = Invalid, code = "sign_in_rejected")]
     InvalidVerifier,
     /// Too many requests to the provider are in flight.
     #[error("too many sign-ins are in progress; retry shortly")]
+    #[failure(kind = Exhausted, code = "rate_limited", retry_after = Duration::from_secs(1))]
     Busy,
+}
+
+/// A token that cannot be verified yet is not the user's fault.
+fn sign_in_kind(error: &TokenError) -> FailureKind {
+    match error {
+        TokenError::NotReady | TokenError::UnknownSigner => FailureKind::Unavailable,
+        _ => FailureKind::Forbidden,
+    }
 }
 
 /// OpenID Connect Discovery 1.0, section 3.
@@ -304,35 +326,6 @@ impl Metadata {
 
 fn provider_error(reason: impl Into<String>) -> SignInError {
     SignInError::Provider(reason.into())
-}
-
-impl Failure for SignInError {
-    fn kind(&self) -> FailureKind {
-        match self {
-            Self::Provider(_)
-            | Self::Token(TokenError::NotReady | TokenError::UnknownSigner)
-            | Self::IdToken(TokenError::NotReady | TokenError::UnknownSigner) => FailureKind::Unavailable,
-            Self::Rejected(_) | Self::InvalidVerifier => FailureKind::Invalid,
-            Self::Token(_) | Self::IdToken(_) | Self::UnverifiedEmail => FailureKind::Forbidden,
-            Self::Busy => FailureKind::Exhausted,
-        }
-    }
-
-    fn retry_after(&self) -> Option<Duration> {
-        matches!(self, Self::Busy).then_some(Duration::from_secs(1))
-    }
-}
-
-impl Diagnose for SignInError {
-    fn reason(&self) -> Reason {
-        match self {
-            Self::Provider(..) => reason!("identity_provider_unavailable"),
-            Self::Rejected(..) | Self::InvalidVerifier => reason!("sign_in_rejected"),
-            Self::Token(..) | Self::IdToken(..) => reason!("invalid_token"),
-            Self::UnverifiedEmail => reason!("email_not_verified"),
-            Self::Busy => reason!("rate_limited"),
-        }
-    }
 }
 
 #[cfg(test)]

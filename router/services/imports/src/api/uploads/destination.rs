@@ -88,6 +88,7 @@ impl TenantUploads<'_> {
                     .filter(|item| item.kept > 0 && item.outcome == BulkItemOutcome::Acknowledged)
                 {
                     let message = "the number has an opt-out that is newer than this request, and it was kept";
+                    // Reference: The number has an opt-out that is newer than the removal request, and it was kept.
                     (item.outcome, item.kept) =
                         (BulkItemOutcome::Rejected(reason!("newer_opt_out_kept").message(message)), 0);
                 }

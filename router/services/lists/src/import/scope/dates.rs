@@ -29,6 +29,7 @@ pub fn list_date(
         match (declaration.list_date, file_date) {
             (Some(given), Some(file_date)) if given != file_date => {
                 let older = given.min(file_date);
+                // Reference: The file's date differs from the specified one, so the older date is used.
                 notes.push(reason!("older_date_used", file = name, date = older.to_string()).message(format!(
                     "{name}: the file is dated {file_date}, but {given} was specified; using the older date, {older}"
                 )));
@@ -47,6 +48,7 @@ pub fn list_date(
     // East of UTC, a list can have tomorrow's date. It still has nothing from after today.
     if date > today.tomorrow().unwrap_or(Date::MAX) {
         return Err(Error::Coverage(
+            // Reference: The list is dated in the future; specify its real date.
             reason!("list_date_in_future", file = name, date = date.to_string())
                 .message(format!("{name}: the list is dated in the future ({date}); specify its real date")),
         ));

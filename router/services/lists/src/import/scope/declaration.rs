@@ -75,6 +75,8 @@ impl Declaration {
         let must_declare = matches!(kind, RegistryKind::Federal | RegistryKind::State);
         if must_declare && self.jurisdiction.is_none() {
             if self.everywhere {
+                // Reference: The area codes of the registry's jurisdiction are not known; specify those that the list
+                // covers.
                 return Err(InvalidField::new("covers", unknown_jurisdiction_message(registry))
                     .with_code("jurisdiction_unknown"));
             }
