@@ -16,7 +16,7 @@ use crate::atomic_output::AtomicOutput;
 use crate::layout::LayoutFlags;
 use crate::output::{self, thousands};
 use crate::suppress::EXIT_PARTIAL;
-use crate::upload::{Routers, print_notes, print_undo_hint};
+use crate::upload::{Routers, from_engine_error, print_notes, print_undo_hint};
 use crate::{connect, rejects, shutdown, user_error};
 
 const FILE_PREFIX: &str = "reassigned-";
@@ -137,7 +137,8 @@ impl ImportArgs {
         let stop = shutdown::on_signals()?;
         let routers = Routers::new(client.clone(), stop.clone());
         let mut upload = Upload::new(&routers, stop, rejects::max_bytes(reject_path));
-        let (result, tally) = (upload.apply_reassigned(file, &job, usize::MAX).await, &mut upload.tally);
+        let result = upload.apply_reassigned(file, &job, usize::MAX).await.map_err(from_engine_error);
+        let tally = &mut upload.tally;
         if result.is_err() && !tally.import_id.is_empty() {
             output::warning(
                 "the import did not finish, so some exemptions may still apply; run the same command again",

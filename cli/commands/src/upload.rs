@@ -23,6 +23,11 @@ pub const BATCH_RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long to wait for the batches in flight after a shutdown signal.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Carries a command's error through the upload engine.
+#[derive(Debug, thiserror::Error)]
+#[error("{0:#}")]
+struct CommandError(anyhow::Error);
+
 pub struct Routers {
     /// `None` in a dry run without a cluster.
     client: Option<Client>,
@@ -36,11 +41,11 @@ impl Routers {
         Self { client, stop, retries_exhausted: AtomicBool::new(false), bar: Default::default() }
     }
 
-    fn client(&self) -> Result<&Client> {
-        self.client.as_ref().ok_or_else(|| anyhow!("no router responded"))
+    fn client(&self) -> dnc_imports::Result<&Client> {
+        self.client.as_ref().ok_or_else(|| to_engine_error(anyhow!("no router responded")))
     }
 
-    async fn send(&self, batch: Batch) -> Result<v1::BulkSuppressionsResponse> {
+    async fn send(&self, batch: Batch) -> dnc_imports::Result<v1::BulkSuppressionsResponse> {
         let mut client = self.client()?.clone();
         if !self.retries_exhausted.load(Ordering::Relaxed) {
             client = client.with_patience(BATCH_RETRY_TIMEOUT);
@@ -63,10 +68,10 @@ impl Routers {
             Batch::Remove(request) => client.bulk_remove_suppressions(request).await,
             Batch::Grant(request) => client.bulk_grant_exemptions(request).await.map(convert),
             Batch::Revoke(request) => {
-                return client.bulk_revoke_exemptions(request).await.map(convert).map_err(user_error);
+                return client.bulk_revoke_exemptions(request).await.map(convert).map_err(client_error);
             }
         };
-        let response = response.map_err(user_error)?;
+        let response = response.map_err(client_error)?;
         let is_open =
             |result: &v1::SuppressionResult| matches!(result.outcome(), WriteOutcome::NotDone | WriteOutcome::Unknown);
         self.retries_exhausted.store(response.results.iter().any(is_open), Ordering::Relaxed);
@@ -76,7 +81,7 @@ impl Routers {
 }
 
 impl Destination for Routers {
-    fn write(&self, batch: Batch) -> BoxFuture<'_, Result<v1::BulkSuppressionsResponse>> {
+    fn write(&self, batch: Batch) -> BoxFuture<'_, dnc_imports::Result<v1::BulkSuppressionsResponse>> {
         let drained = self.stop.cancelled().then(|()| tokio::time::sleep(DRAIN_TIMEOUT));
         Box::pin(async {
             tokio::select! {
@@ -87,51 +92,79 @@ impl Destination for Routers {
         })
     }
 
-    fn may_have_applied(&self, error: &anyhow::Error) -> bool {
-        matches!(error.downcast_ref(), Some(Error::Unknown { .. }))
+    fn may_have_applied(&self, error: &dnc_imports::Error) -> bool {
+        let dnc_imports::Error::Destination(error) = error else { return false };
+        error
+            .downcast_ref()
+            .is_some_and(|CommandError(error)| matches!(error.downcast_ref(), Some(Error::Unknown { .. })))
     }
 
-    fn preview(&self, batch: Batch) -> BoxFuture<'_, Result<v1::BulkEffect>> {
+    fn preview(&self, batch: Batch) -> BoxFuture<'_, dnc_imports::Result<v1::BulkEffect>> {
         Box::pin(async {
             let effect = match batch {
                 Batch::Add(request) => self.client()?.preview_suppressions(request).await,
                 Batch::Remove(request) => self.client()?.preview_removals(request).await,
                 Batch::Grant(request) => self.client()?.preview_exemptions(request).await,
-                Batch::Revoke(_) => anyhow::bail!("withdrawals have no preview"),
+                Batch::Revoke(_) => return Err(dnc_imports::Error::NoPreview),
             };
-            effect.map_err(user_error)
+            effect.map_err(client_error)
         })
     }
 
-    fn record_refusals(&self, request: v1::RecordRefusalsRequest) -> BoxFuture<'_, Result<v1::RecordRefusalsResponse>> {
-        Box::pin(async { self.client()?.record_refusals(request).map_err(user_error).await })
+    fn record_refusals(
+        &self,
+        request: v1::RecordRefusalsRequest,
+    ) -> BoxFuture<'_, dnc_imports::Result<v1::RecordRefusalsResponse>> {
+        Box::pin(async { self.client()?.record_refusals(request).map_err(client_error).await })
     }
 
     fn record_reassigned(
         &self,
         request: v1::RecordReassignedRequest,
-    ) -> BoxFuture<'_, Result<v1::RecordReassignedResponse>> {
-        Box::pin(async { self.client()?.record_reassigned(request).map_err(user_error).await })
+    ) -> BoxFuture<'_, dnc_imports::Result<v1::RecordReassignedResponse>> {
+        Box::pin(async { self.client()?.record_reassigned(request).map_err(client_error).await })
     }
 
     fn search_exemptions(
         &self,
         request: v1::SearchExemptionsRequest,
-    ) -> BoxFuture<'_, Result<v1::SearchExemptionsResponse>> {
-        Box::pin(async { self.client()?.search_exemptions(request).map_err(user_error).await })
+    ) -> BoxFuture<'_, dnc_imports::Result<v1::SearchExemptionsResponse>> {
+        Box::pin(async { self.client()?.search_exemptions(request).map_err(client_error).await })
     }
 
     fn start_record(
         &self,
         request: v1::StartImportRecordRequest,
-    ) -> BoxFuture<'_, Result<v1::StartImportRecordResponse>> {
+    ) -> BoxFuture<'_, dnc_imports::Result<v1::StartImportRecordResponse>> {
         Box::pin(async {
-            or_default_if_unimplemented(self.client()?.start_import_record(request).await).map_err(user_error)
+            or_default_if_unimplemented(self.client()?.start_import_record(request).await).map_err(client_error)
         })
     }
 
-    fn finish_record(&self, request: v1::FinishImportRecordRequest) -> BoxFuture<'_, Result<()>> {
-        Box::pin(async { self.client()?.finish_import_record(request).await.map(drop).map_err(user_error) })
+    fn finish_record(&self, request: v1::FinishImportRecordRequest) -> BoxFuture<'_, dnc_imports::Result<()>> {
+        Box::pin(async { self.client()?.finish_import_record(request).await.map(drop).map_err(client_error) })
+    }
+}
+
+fn client_error(error: Error) -> dnc_imports::Error {
+    to_engine_error(user_error(error))
+}
+
+/// Wraps a command's error for the upload engine. [`from_engine_error`] unwraps it.
+pub fn to_engine_error(error: anyhow::Error) -> dnc_imports::Error {
+    dnc_imports::Error::destination(CommandError(error))
+}
+
+/// Converts an error of the upload engine so that its cause keeps its type, which selects the advice and hints.
+pub fn from_engine_error(error: dnc_imports::Error) -> anyhow::Error {
+    match error {
+        dnc_imports::Error::Step { context, source } => from_engine_error(*source).context(context),
+        dnc_imports::Error::Unreadable(cause) => cause.into(),
+        dnc_imports::Error::Rejected(cause) => cause.into(),
+        dnc_imports::Error::Destination(cause) => {
+            cause.downcast::<CommandError>().map_or_else(anyhow::Error::from_boxed, |own| own.0)
+        }
+        other => other.into(),
     }
 }
 
@@ -165,5 +198,25 @@ pub fn print_undo_hint(tally: &UploadTally) {
             "to undo this import: dnc imports undo {} --reason TEXT --undone-by NAME",
             tally.import_id
         ));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::RouterRejection;
+
+    #[test]
+    fn a_rejection_keeps_its_type_and_message_through_the_upload_engine() {
+        let source = Box::new(client_error(tonic::Status::invalid_argument("bad row").into()));
+        let error = from_engine_error(dnc_imports::Error::Step { context: "failed to withdraw", source });
+        assert!(matches!(error.downcast_ref(), Some(RouterRejection { code: Code::InvalidArgument, .. })));
+        assert_eq!(advice::error(&error), "failed to withdraw: bad row");
+    }
+
+    #[test]
+    fn an_error_of_the_file_still_gets_its_advice() {
+        let error = from_engine_error(dnc_files::ListFileError::ChangeTime { file: "a".into() }.into());
+        assert!(advice::error(&error).contains("--list-date"));
     }
 }

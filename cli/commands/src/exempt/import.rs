@@ -17,7 +17,7 @@ use crate::args::ClientArgs;
 use crate::layout::LayoutFlags;
 use crate::output::{self, thousands};
 use crate::suppress::EXIT_PARTIAL;
-use crate::upload::{Routers, print_notes, print_undo_hint};
+use crate::upload::{Routers, from_engine_error, print_notes, print_undo_hint};
 use crate::{bar, rejects, shutdown};
 
 #[derive(clap::Args)]
@@ -99,7 +99,8 @@ impl ExemptImportArgs {
         let stop = shutdown::on_signals()?;
         let routers = Routers::new(client, stop.clone());
         let mut upload = Upload::new(&routers, stop.clone(), rejects::max_bytes(reject_path));
-        let (contents, _) = upload.read_exemptions(file, &job, u64::MAX).await.inspect_err(warn)?;
+        let (contents, _) =
+            upload.read_exemptions(file, &job, u64::MAX).await.map_err(from_engine_error).inspect_err(warn)?;
         let columns = contents.layout.meanings().into_iter().map(|(name, meaning)| format!("{name} = {meaning}"));
         output::note(format_args!("read as: {}", Vec::from_iter(columns).join("; ")));
         print_notes(&contents.notes);
@@ -108,7 +109,7 @@ impl ExemptImportArgs {
 
         let rows = if withdrawals_only { 0 } else { contents.rows.len() as u64 };
         let bar = routers.bar.get_or_init(|| bar::numbers(Some(rows)));
-        let result = upload.apply_exemptions(&contents, &job).await;
+        let result = upload.apply_exemptions(&contents, &job).await.map_err(from_engine_error);
         bar.finish_and_clear();
         let tally = &upload.tally;
         print_notes(&tally.notes);

@@ -15,6 +15,7 @@ use super::{BasisArg, print_table};
 use crate::args::ClientArgs;
 use crate::encryption::EncryptionArgs;
 use crate::pages::{PAGE_SIZE, PagingArgs};
+use crate::upload::{Routers, from_engine_error, to_engine_error};
 use crate::{connect, output};
 
 #[derive(clap::Args)]
@@ -89,7 +90,7 @@ impl ExemptExportArgs {
         let mut writer = csv::Writer::from_writer(Vec::new());
         writer.write_record(columns())?;
         let mut count = 0;
-        let write_page = |exemptions: Vec<Exemption>| {
+        let mut write_page = |exemptions: Vec<Exemption>| -> Result<_> {
             count += exemptions.len() as u64;
             for exemption in &exemptions {
                 writer.write_record(cells(exemption)?)?;
@@ -98,12 +99,11 @@ impl ExemptExportArgs {
             out.write(&page_writer.into_inner().context("failed to write the exemptions")?)?;
             Ok(ControlFlow::Continue(()))
         };
-        for_each_page(
-            &crate::upload::Routers::new(Some(client), Default::default()),
-            self.filter.into_request(),
-            write_page,
-        )
+        for_each_page(&Routers::new(Some(client), Default::default()), self.filter.into_request(), |page| {
+            write_page(page).map_err(to_engine_error)
+        })
         .await
+        .map_err(from_engine_error)
         .context("the export is incomplete")?;
         let Some(path) = out.finish()? else { return Ok(ExitCode::SUCCESS) };
         let document = json!({ "file": path.display().to_string(), "exemptions": count });

@@ -17,7 +17,7 @@ use super::entry::EntryFlags;
 use super::{EXIT_PARTIAL, summary, upload_id};
 use crate::args::ClientArgs;
 use crate::layout::LayoutFlags;
-use crate::upload::{Routers, print_notes, print_undo_hint};
+use crate::upload::{Routers, from_engine_error, print_notes, print_undo_hint};
 use crate::{RouterRejection, bar, output, rejects, shutdown};
 
 #[derive(clap::Args)]
@@ -112,7 +112,7 @@ impl UploadArgs {
         let (options, stop) = (file.read_options.clone(), shutdown::on_signals()?);
         let routers = Routers::new(client, stop.clone());
         let mut upload = Upload::new(&routers, stop.clone(), rejects::max_bytes(reject_path));
-        let file = upload.scan_opt_outs(file, operation).await?;
+        let file = upload.scan_opt_outs(file, operation).await.map_err(from_engine_error)?;
         let scan = file.scan.clone();
         print_notes(&scan.notes);
         if let Some(error) = scan.error.clone().filter(|_| !self.partial) {
@@ -141,7 +141,7 @@ impl UploadArgs {
             partial: self.partial,
             is_dry_run: self.dry_run,
         };
-        let result = upload.apply_opt_outs(file, plan).await;
+        let result = upload.apply_opt_outs(file, plan).await.map_err(from_engine_error);
         bar.finish_and_clear();
         rejects::write(reject_path, &mut upload.tally.rejects)?;
         print_notes(&upload.tally.notes);

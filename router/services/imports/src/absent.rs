@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
-use anyhow::{Context, Result, ensure};
 use dnc_core::number::PhoneNumber;
 use dnc_core::optouts::exemption::is_same_source;
 use dnc_diagnostic::reason;
@@ -12,6 +11,7 @@ use dnc_proto::v1::{self, NamedExemption, WriteOutcome};
 use super::exemptions::ExemptionFile;
 use super::replace::{MAX_LISTED_SOURCES, PAGE_SIZE, REVOKE_BATCH_SIZE, for_each_page};
 use super::upload::{Batch, Destination, UploadTally};
+use crate::error::{Error, Result};
 
 /// Up to this many numbers are searched one by one. For more, all of the tenant's exemptions are read once.
 const MAX_SINGLE_SEARCHES: usize = 200;
@@ -71,7 +71,7 @@ impl AbsentNumbers {
         }
         let found = active_exemptions(store, &numbers)
             .await
-            .context("failed to read the other exemptions of the absent numbers")?;
+            .map_err(|error| error.context("failed to read the other exemptions of the absent numbers"))?;
         let exemptions = Vec::from_iter(found.into_iter().map(
             |v1::Exemption { phone_number, exemption_id, source: own, .. }| {
                 (NamedExemption { phone_number, exemption_id }, Some(own).filter(|own| !is_same_source(own, source)))
@@ -104,10 +104,9 @@ impl AbsentNumbers {
             };
             let results = store.write(Batch::Revoke(request)).await?.results;
             let revoked = results.iter().filter(|result| result.outcome() == WriteOutcome::Acknowledged).count();
-            ensure!(
-                revoked == batch.len(),
-                "exemptions of absent numbers may still be active, and none were granted; try again"
-            );
+            if revoked != batch.len() {
+                return Err(Error::NotRevoked("exemptions of absent numbers".into()));
+            }
         }
         let mut by_source = BTreeMap::<&str, BTreeSet<&str>>::new();
         for (item, source) in self.exemptions.iter().filter_map(|(item, source)| Some((item, source.as_deref()?))) {

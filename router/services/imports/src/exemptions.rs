@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use std::io::{Read, Seek};
 use std::sync::Arc;
 
-use anyhow::{Result, ensure};
 use dnc_api::upload::UploadedFile;
 use dnc_core::base::failure::MAX_ID_BYTES;
 use dnc_core::number::PhoneNumber;
@@ -24,6 +23,7 @@ use prost::Message;
 
 use super::for_each_record;
 use super::upload::UploadTally;
+use crate::error::{Error, Result};
 
 /// One exemption from a file.
 pub struct ExemptionRow {
@@ -100,10 +100,11 @@ pub fn read(
         count += (record.numbers.len() * dates.clone().count().div_ceil(5)
             + record.refusal.as_ref().map_or(0, |refusal| refusal.numbers.len()))
         .max(1) as u64;
-        ensure!(
-            count <= max,
-            "the file has more than {max} rows or numbers; use `dnc exempt import`, which has no limit"
-        );
+        if count > max {
+            let message =
+                format!("the file has more than {max} rows or numbers; use `dnc exempt import`, which has no limit");
+            return Err(Error::too_many_rows(message));
+        }
         let times = times.get_or_insert_with(|| record.layout.time_parser());
         dates.for_each(|(_, date)| times.observe(date));
         Ok(())

@@ -4,6 +4,7 @@
 
 mod absent;
 mod api;
+mod error;
 pub mod exemptions;
 mod fields;
 pub mod opt_outs;
@@ -12,11 +13,11 @@ pub mod upload;
 
 use std::io::{Read, Seek};
 
-use anyhow::{Result, anyhow};
 use dnc_api::upload::UploadedFile;
 use dnc_files::{ListFileError, ReadAs, Record};
 
 pub use self::api::ImportsApi;
+pub use self::error::{DestinationError, Error, Result};
 pub use self::fields::FieldMapper;
 
 /// The maximum number of invalid lines that are reported individually.
@@ -27,7 +28,9 @@ fn for_each_record(
     on_record: &mut dyn FnMut(Record) -> Result<()>,
 ) -> Result<Vec<ReadAs>> {
     match dnc_files::records(&file.name, &mut file.content, &file.read_options, &mut |record| Ok(on_record(record)?)) {
-        Err(ListFileError::Sink(error)) => Err(anyhow!(error)),
+        Err(ListFileError::Sink(error)) => {
+            Err(error.downcast().map_or_else(|other| ListFileError::Sink(other).into(), |own| *own))
+        }
         result => Ok(result?),
     }
 }

@@ -3,7 +3,6 @@
 use std::io::{Read, Seek};
 use std::sync::Arc;
 
-use anyhow::{Result, ensure};
 use dnc_api::upload::UploadedFile;
 use dnc_core::number::PhoneNumber;
 use dnc_diagnostic::{Diagnose, Diagnostic, reason};
@@ -13,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::FieldMapper;
 use super::upload::UploadTally;
+use crate::error::{Error, Result};
 
 /// One number of a row, or the row's error.
 pub struct NumberRow {
@@ -89,7 +89,9 @@ pub(super) fn scan(
 ) -> Result<ScanReport> {
     let (mut numbers, mut max_row_bytes) = (0, 0_usize);
     let tables = read(file, &mut |row| {
-        ensure!(!stop.is_cancelled(), "the upload was canceled");
+        if stop.is_cancelled() {
+            return Err(Error::CANCELED);
+        }
         numbers += 1;
         max_row_bytes = max_row_bytes.max(row.record.cells.iter().map(String::len).sum());
         match row.error(fields.as_deref()) {

@@ -4,7 +4,6 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::ops::ControlFlow;
 
-use anyhow::{Context, Result, ensure};
 use dnc_core::base::digits::thousands;
 use dnc_core::number::PhoneNumber;
 use dnc_core::optouts::exemption::Basis;
@@ -14,6 +13,7 @@ use jiff::civil::Date;
 
 use super::exemptions::ExemptionRow;
 use super::upload::{Batch, Destination, UploadTally};
+use crate::error::{Error, Result};
 
 pub(super) const PAGE_SIZE: u32 = 1_000;
 pub(super) const REVOKE_BATCH_SIZE: usize = 5_000;
@@ -73,7 +73,9 @@ pub async fn find_withdrawals(
         })?;
         Ok(ControlFlow::Continue(()))
     };
-    for_each_page(store, request, on_page).await.context("failed to read the source's existing exemptions")?;
+    for_each_page(store, request, on_page)
+        .await
+        .map_err(|error| error.context("failed to read the source's existing exemptions"))?;
     Ok(withdrawals)
 }
 
@@ -91,7 +93,9 @@ async fn unknown_source_warning(store: &dyn Destination, source: &str) -> Result
         );
         Ok(if others.is_empty() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
     };
-    for_each_page(store, request, on_page).await.context("failed to list the exemption sources")?;
+    for_each_page(store, request, on_page)
+        .await
+        .map_err(|error| error.context("failed to list the exemption sources"))?;
     let others: Vec<_> = others.iter().take(MAX_LISTED_SOURCES).map(|other| format!("{other:?}")).collect();
     let warning =
         || format!("the source {source:?} has no active exemptions, but other sources do ({})", others.join(", "));
@@ -102,13 +106,12 @@ async fn unknown_source_warning(store: &dyn Destination, source: &str) -> Result
 
 impl Withdrawals {
     fn classify(&mut self, exemption: Exemption, dates: &FileDates) -> Result<()> {
-        let context = || "cannot parse an exemption that the router returned";
         let key = (
-            exemption.phone_number.parse().with_context(context)?,
-            exemption.ground.parse().with_context(context)?,
+            exemption.phone_number.parse().map_err(Error::malformed_exemption)?,
+            exemption.ground.parse().map_err(Error::malformed_exemption)?,
             exemption.brand.as_str().into(),
         );
-        let since: Date = exemption.since.parse().with_context(context)?;
+        let since: Date = exemption.since.parse().map_err(Error::malformed_exemption)?;
         self.active += 1;
         // A grant can only move a stored date forward, so an earlier date in the file requires a withdrawal first.
         if dates.get(&key).is_some_and(|file_date| since <= *file_date) {
@@ -196,14 +199,15 @@ impl Withdrawals {
                 import_id: tally.import_id.clone(),
             };
             let response = store.write(Batch::Revoke(request)).await;
-            let results = response.context("failed to withdraw the exemptions that are missing from the file")?.results;
+            let results = response
+                .map_err(|error| error.context("failed to withdraw the exemptions that are missing from the file"))?
+                .results;
             let withdrawn = results.iter().filter(|result| result.outcome() == WriteOutcome::Acknowledged).count();
             tally.removed += withdrawn as u64;
             let unconfirmed = batch.len().saturating_sub(withdrawn);
-            ensure!(
-                unconfirmed == 0,
-                "{unconfirmed} withdrawn exemptions may still be active, and none were granted; try again"
-            );
+            if unconfirmed > 0 {
+                return Err(Error::NotRevoked(format!("{unconfirmed} withdrawn exemptions")));
+            }
         }
         Ok(())
     }

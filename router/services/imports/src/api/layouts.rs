@@ -13,7 +13,7 @@ use dnc_files::{Field, Inspection, NO_SAVED_LAYOUT};
 use dnc_optouts::suppress::Error;
 use dnc_proto::v1;
 
-use super::uploads::stop::to_error;
+use super::error::to_error;
 use crate::ImportsApi;
 use crate::upload::{MAX_LAYOUT_BYTES, read_blocking};
 

@@ -1,5 +1,6 @@
 //! The gRPC and REST API of uploads and saved layouts.
 
+mod error;
 mod layouts;
 mod operations;
 mod uploads;

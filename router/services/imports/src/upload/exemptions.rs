@@ -1,6 +1,5 @@
 //! Grants the exemptions of a file. With `replace`, also withdraws those from the same source that the file omits.
 
-use anyhow::{Context, Result, bail};
 use dnc_api::upload::UploadedFile;
 use dnc_diagnostic::Diagnostic;
 use dnc_proto::v1;
@@ -8,6 +7,7 @@ use jiff::Zoned;
 
 use super::{Batch, SeekableContent, Upload, describe, read_blocking};
 use crate::absent::AbsentNumbers;
+use crate::error::{Error, Result};
 use crate::exemptions::{self, ExemptionFile, ReadOptions};
 use crate::replace::{self, Withdrawals};
 
@@ -48,7 +48,7 @@ impl Upload<'_> {
         let doubt = self.tally.safety_warning.clone().filter(|_| !job.dry_run).map(replace::safety_error);
         if let Some(error) = file.error.clone().filter(|_| !withdrawals_only).or(doubt) {
             let error = withdrawals.rejection(&error);
-            bail!(match file.refusals.len() {
+            return Err(Error::Rejected(match file.refusals.len() {
                 0 => error,
                 count => Diagnostic {
                     message: format!(
@@ -56,7 +56,7 @@ impl Upload<'_> {
                     ),
                     ..error
                 },
-            });
+            }));
         }
         let (author, record) = (granted_by.clone(), file.record.clone());
         self.start(
@@ -67,7 +67,7 @@ impl Upload<'_> {
         // Without a record or a write, a later undo could restore an exemption that this file omits.
         let unrecorded = self.tally.notes.iter().find(|note| note.code == "import_not_recorded");
         if let Some(note) = unrecorded.filter(|_| withdrawals_only && withdrawals.count() == 0) {
-            bail!(note.clone());
+            return Err(Error::Rejected(note.clone()));
         }
         let refused = self.apply_refusals(file, job).await;
         // This comes first, because a retry finds no absent number once its exemption is withdrawn.
@@ -80,7 +80,9 @@ impl Upload<'_> {
             true => self.tally.removed = withdrawals.count(),
             false => withdrawals.apply(destination, &source, &granted_by, &mut self.tally).await?,
         }
-        refused.context("consents that this file refuses may still be active, and none were granted")?;
+        refused.map_err(|error| {
+            error.context("consents that this file refuses may still be active, and none were granted")
+        })?;
 
         let (rows, defaults) = (
             if withdrawals_only { &[][..] } else { &file.rows },
@@ -116,7 +118,7 @@ impl Upload<'_> {
         if replace && !self.stop.is_cancelled() {
             // An undo, or another import of the same source, may have run concurrently.
             let left = replace::find_withdrawals(destination, &source, &file.rows, &file.unreadable).await;
-            let left = left.context("cannot confirm that the source now matches the file")?;
+            let left = left.map_err(|error| error.context("cannot confirm that the source now matches the file"))?;
             (self.tally.extra, self.tally.missing) =
                 (left.count(), self.tally.acknowledged.saturating_sub(left.retained_count()));
         }

@@ -9,7 +9,6 @@ mod tally;
 
 use std::io::{Read, Seek};
 
-use anyhow::{Context, Result};
 use dnc_api::upload::UploadedFile;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::Layout;
@@ -20,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 
 pub use self::opt_outs::{BatchPlan, Operation, OptOutFile};
 pub use self::tally::{FailedLine, UploadTally};
+use crate::error::{Error, Result};
 
 /// The limit on a layout's JSON, when it is saved or recorded.
 pub const MAX_LAYOUT_BYTES: usize = 32 << 10;
@@ -37,7 +37,7 @@ pub trait Destination: Sync {
     /// Writes a batch, with retries. The results of exemptions have the same form as those of opt-outs.
     fn write(&self, batch: Batch) -> BoxFuture<'_, Result<v1::BulkSuppressionsResponse>>;
     /// Whether a batch whose write failed with this error may have been applied.
-    fn may_have_applied(&self, error: &anyhow::Error) -> bool;
+    fn may_have_applied(&self, error: &Error) -> bool;
     /// Returns what a batch would change.
     fn preview(&self, batch: Batch) -> BoxFuture<'_, Result<v1::BulkEffect>>;
     fn record_refusals(&self, request: v1::RecordRefusalsRequest) -> BoxFuture<'_, Result<v1::RecordRefusalsResponse>>;
@@ -71,7 +71,7 @@ pub trait SeekableContent: Read + Seek + Send + 'static {}
 impl<R: Read + Seek + Send + 'static> SeekableContent for R {}
 
 pub(crate) async fn read_blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
-    tokio::task::spawn_blocking(work).await.context("reading failed unexpectedly")?
+    tokio::task::spawn_blocking(work).await?
 }
 
 /// Describes a file and its layout for the import history.
@@ -131,10 +131,10 @@ impl<'a> Upload<'a> {
                 })
             }
             // Reference: A part of the file's effect could not be determined, and the message says which.
-            Err(error) => self
-                .tally
-                .notes
-                .push(reason!("effect_unknown").message(format!("the effect of this file is unknown: {error:#}"))),
+            Err(error) => self.tally.notes.push(
+                reason!("effect_unknown")
+                    .message(format!("the effect of this file is unknown: {}", error.full_message())),
+            ),
         }
     }
 
@@ -166,6 +166,6 @@ impl<'a> Upload<'a> {
     }
 }
 
-fn not_recorded(consequence: &str, error: &anyhow::Error) -> Diagnostic {
-    reason!("import_not_recorded").message(format!("this import {consequence}: {error:#}"))
+fn not_recorded(consequence: &str, error: &Error) -> Diagnostic {
+    reason!("import_not_recorded").message(format!("this import {consequence}: {}", error.full_message()))
 }

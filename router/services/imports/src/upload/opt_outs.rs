@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use anyhow::{Result, anyhow, ensure};
 use dnc_api::upload::UploadedFile;
 use dnc_core::base::ids::RequestId;
 use dnc_diagnostic::{Diagnostic, distinct};
@@ -13,6 +12,7 @@ use tokio::sync::mpsc;
 
 use super::{Batch, SeekableContent, Upload, UploadTally, describe, read_blocking};
 use crate::FieldMapper;
+use crate::error::{Error, Result};
 use crate::opt_outs::{self, NumberRow, ScanReport};
 
 pub enum Operation {
@@ -142,7 +142,9 @@ impl Upload<'_> {
             reader.await??;
         }
         if plan.is_dry_run {
-            ensure!(is_read, "the dry run was interrupted");
+            if !is_read {
+                return Err(Error::Canceled("the dry run was interrupted"));
+            }
         } else {
             self.finish(operation.fields().is_none()).await;
         }
@@ -172,10 +174,12 @@ fn split(
     plan: BatchPlan,
     portions: &mpsc::Sender<Portion>,
 ) -> Result<()> {
-    let send = |portion| portions.blocking_send(portion).map_err(|_| anyhow!("the upload was canceled"));
+    let send = |portion| portions.blocking_send(portion).map_err(|_| Error::CANCELED);
     let (mut batch, mut count, mut bytes) = (Vec::new(), 0, 0);
     opt_outs::read(&mut file, &mut |row| {
-        ensure!(!portions.is_closed(), "the upload was canceled");
+        if portions.is_closed() {
+            return Err(Error::CANCELED);
+        }
         let error = row.error(fields.filter(|_| !plan.includes_invalid || plan.is_dry_run));
         count += usize::from(error.is_none() || plan.includes_invalid);
         if let Some(error) = error {

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Result, bail, ensure};
 use dnc_api::upload::UploadedFile;
 use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::number::PhoneNumber;
@@ -17,6 +16,7 @@ use jiff::civil::Date;
 
 use super::exemptions::MAX_BATCH_ROWS;
 use super::{SeekableContent, Upload, UploadTally, describe, read_blocking};
+use crate::error::{Error, Result};
 use crate::for_each_record;
 
 type Row = (PhoneNumber, ReassignedAnswer);
@@ -54,7 +54,9 @@ impl Upload<'_> {
         self.start(v1::StartImportRecordRequest { author, source, ..record }, job.dry_run).await;
         let mut kept = 0;
         for rows in rows.chunks(MAX_BATCH_ROWS) {
-            ensure!(!self.stop.is_cancelled(), "the import was stopped");
+            if self.stop.is_cancelled() {
+                return Err(Error::Canceled("the import was stopped"));
+            }
             let request = v1::RecordReassignedRequest {
                 items: rows.iter().map(to_proto).collect(),
                 source: job.source.clone(),
@@ -95,9 +97,9 @@ fn read(
     })?;
     if date.is_none() && !tables.iter().all(|table| table.layout.has(Field::AnsweredOn)) {
         // Reference: Neither the file nor its name has the day of the query or of the deactivations; specify it.
-        bail!(reason!("answer_date_missing").message(
-            "neither this file nor its name has the day of the query or of the deactivations; nothing was imported"
-        ));
+        return Err(Error::Rejected(reason!("answer_date_missing").message(
+            "neither this file nor its name has the day of the query or of the deactivations; nothing was imported",
+        )));
     }
     let (mut times, mut rows, mut undated) = (times.unwrap_or_default(), Vec::new(), 0);
     tally.notes.extend(tables.iter().flat_map(|table| table.diagnostics()));
@@ -122,7 +124,10 @@ fn read(
             .or(error)
             .into_iter()
             .for_each(|error| tally.add_invalid(&record, error));
-        ensure!(rows.len() <= max_rows, "the file has more than {max_rows} numbers; split it, or use the dnc command");
+        if rows.len() > max_rows {
+            let message = format!("the file has more than {max_rows} numbers; split it, or use the dnc command");
+            return Err(Error::too_many_rows(message));
+        }
         Ok(())
     })?;
     rows.sort_unstable();

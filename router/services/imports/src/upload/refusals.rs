@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::Result;
 use dnc_core::base::scope_name;
 use dnc_core::optouts::exemption::{Basis, is_same_source};
 use dnc_diagnostic::{Diagnostic, reason};
@@ -11,6 +10,7 @@ use dnc_proto::v1;
 use super::Upload;
 use super::exemptions::MAX_BATCH_ROWS;
 use crate::absent::active_exemptions;
+use crate::error::Result;
 use crate::exemptions::ExemptionFile;
 
 impl Upload<'_> {
@@ -25,7 +25,8 @@ impl Upload<'_> {
         match active_exemptions(self.destination, &numbers).await {
             Ok(active) => self.tally.notes.extend(settle_dates(&mut refusals, &active, &job.source)),
             Err(error) => self.tally.notes.push(
-                reason!("effect_unknown").message(format!("people who said no may keep a later consent: {error:#}")),
+                reason!("effect_unknown")
+                    .message(format!("people who said no may keep a later consent: {}", error.full_message())),
             ),
         }
         for items in refusals.chunks(MAX_BATCH_ROWS) {
@@ -40,8 +41,10 @@ impl Upload<'_> {
                 // A dry run also works without a cluster.
                 Err(error) if job.dry_run => {
                     self.tally.notes.push(
-                        reason!("effect_unknown")
-                            .message(format!("the effect of this file's refusals is unknown: {error:#}")),
+                        reason!("effect_unknown").message(format!(
+                            "the effect of this file's refusals is unknown: {}",
+                            error.full_message()
+                        )),
                     );
                     return Ok(());
                 }
@@ -85,7 +88,8 @@ impl Upload<'_> {
         let count = match active_exemptions(self.destination, &numbers).await {
             Ok(active) => BTreeSet::from_iter(active.iter().filter(is_other).map(|it| &it.phone_number)).len(),
             Err(error) => {
-                let message = format!("people who said no may keep a consent for another brand: {error:#}");
+                let message =
+                    format!("people who said no may keep a consent for another brand: {}", error.full_message());
                 return self.tally.notes.push(reason!("effect_unknown").message(message));
             }
         };

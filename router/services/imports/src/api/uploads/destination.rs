@@ -13,7 +13,7 @@ use crate::ImportsApi;
 use crate::upload::{Batch, Destination};
 
 impl Destination for TenantUploads<'_> {
-    fn write(&self, batch: Batch) -> BoxFuture<'_, anyhow::Result<v1::BulkSuppressionsResponse>> {
+    fn write(&self, batch: Batch) -> BoxFuture<'_, crate::Result<v1::BulkSuppressionsResponse>> {
         let is_withdrawal = matches!(batch, Batch::Revoke(_));
         let name_progress = move |error| match error {
             Error::ImportStopped { reason, imported } if is_withdrawal => {
@@ -21,57 +21,59 @@ impl Destination for TenantUploads<'_> {
             }
             error => error,
         };
-        with_retries(move || self.write_once(batch.clone()))
-            .map_ok(v1::BulkSuppressionsResponse::from)
-            .map_err(name_progress)
-            .err_into()
-            .boxed()
+        let written = with_retries(move || self.write_once(batch.clone()));
+        for_engine(written.map_ok(v1::BulkSuppressionsResponse::from).map_err(name_progress))
     }
 
-    fn may_have_applied(&self, _: &anyhow::Error) -> bool {
+    fn may_have_applied(&self, _: &crate::Error) -> bool {
         true
     }
 
-    fn preview(&self, batch: Batch) -> BoxFuture<'_, anyhow::Result<v1::BulkEffect>> {
+    fn preview(&self, batch: Batch) -> BoxFuture<'_, crate::Result<v1::BulkEffect>> {
         match batch {
-            Batch::Add(request) => self.api.suppressions.preview_additions(self.tenant, request).err_into().boxed(),
-            Batch::Remove(request) => self.api.suppressions.preview_removals(self.tenant, request).err_into().boxed(),
-            Batch::Grant(request) => self.api.exemptions.preview_grants(self.tenant, request).err_into().boxed(),
-            Batch::Revoke(_) => async { anyhow::bail!("withdrawals have no preview") }.boxed(),
+            Batch::Add(request) => for_engine(self.api.suppressions.preview_additions(self.tenant, request)),
+            Batch::Remove(request) => for_engine(self.api.suppressions.preview_removals(self.tenant, request)),
+            Batch::Grant(request) => for_engine(self.api.exemptions.preview_grants(self.tenant, request)),
+            Batch::Revoke(_) => async { Err(crate::Error::NoPreview) }.boxed(),
         }
     }
 
     fn record_refusals(
         &self,
         request: v1::RecordRefusalsRequest,
-    ) -> BoxFuture<'_, anyhow::Result<v1::RecordRefusalsResponse>> {
-        self.api.exemptions.record_refusals(self.tenant, request).err_into().boxed()
+    ) -> BoxFuture<'_, crate::Result<v1::RecordRefusalsResponse>> {
+        for_engine(self.api.exemptions.record_refusals(self.tenant, request))
     }
 
     fn record_reassigned(
         &self,
         request: v1::RecordReassignedRequest,
-    ) -> BoxFuture<'_, anyhow::Result<v1::RecordReassignedResponse>> {
-        self.api.exemptions.record_reassigned(self.tenant, request).err_into().boxed()
+    ) -> BoxFuture<'_, crate::Result<v1::RecordReassignedResponse>> {
+        for_engine(self.api.exemptions.record_reassigned(self.tenant, request))
     }
 
     fn search_exemptions(
         &self,
         request: v1::SearchExemptionsRequest,
-    ) -> BoxFuture<'_, anyhow::Result<v1::SearchExemptionsResponse>> {
-        async move { Ok(self.api.exemptions.search(self.tenant, &request).await?) }.boxed()
+    ) -> BoxFuture<'_, crate::Result<v1::SearchExemptionsResponse>> {
+        for_engine(async move { self.api.exemptions.search(self.tenant, &request).await })
     }
 
     fn start_record(
         &self,
         request: v1::StartImportRecordRequest,
-    ) -> BoxFuture<'_, anyhow::Result<v1::StartImportRecordResponse>> {
-        async move { Ok(self.api.suppressions.history().start(self.tenant, request).await?) }.boxed()
+    ) -> BoxFuture<'_, crate::Result<v1::StartImportRecordResponse>> {
+        for_engine(async move { self.api.suppressions.history().start(self.tenant, request).await })
     }
 
-    fn finish_record(&self, request: v1::FinishImportRecordRequest) -> BoxFuture<'_, anyhow::Result<()>> {
-        async move { Ok(self.api.suppressions.history().finish(self.tenant, request).await.map(drop)?) }.boxed()
+    fn finish_record(&self, request: v1::FinishImportRecordRequest) -> BoxFuture<'_, crate::Result<()>> {
+        for_engine(async move { self.api.suppressions.history().finish(self.tenant, request).await.map(drop) })
     }
+}
+
+/// Boxes an operation for the upload engine. `to_error` recovers its error.
+fn for_engine<'a, T>(operation: impl Future<Output = Result<T, Error>> + Send + 'a) -> BoxFuture<'a, crate::Result<T>> {
+    operation.map_err(crate::Error::destination).boxed()
 }
 
 impl TenantUploads<'_> {

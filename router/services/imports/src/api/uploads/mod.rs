@@ -4,7 +4,7 @@
 mod destination;
 mod result;
 mod retry;
-pub mod stop;
+mod stop;
 #[cfg(test)]
 mod tests;
 
@@ -17,7 +17,8 @@ use dnc_proto::v1;
 use tokio_util::sync::CancellationToken;
 
 use self::result::to_result;
-use self::stop::{stopped, to_error};
+use self::stop::stopped;
+use super::error::to_error;
 use crate::replace::safety_error;
 use crate::upload::{BatchPlan, Operation, Upload};
 use crate::{FieldMapper, ImportsApi};

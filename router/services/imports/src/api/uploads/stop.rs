@@ -1,16 +1,6 @@
 //! The error that stops an upload, with how much was applied before it.
 
-use dnc_diagnostic::{Diagnose, Diagnostic, reason};
 use dnc_optouts::suppress::Error;
-
-/// Any error that is not the cluster's is the file's.
-pub fn to_error(error: anyhow::Error) -> Error {
-    error.downcast().unwrap_or_else(|error: anyhow::Error| {
-        let file_reason = error.downcast_ref::<dnc_files::ListFileError>().map(Diagnose::reason);
-        let reason = file_reason.or_else(|| error.downcast_ref::<Diagnostic>().map(Diagnose::reason));
-        Error::InvalidFile(reason.unwrap_or_else(|| reason!("file_unreadable")).message(format!("{error:#}")))
-    })
-}
 
 /// Adds an upload's progress to the error that stopped it.
 pub fn stopped(error: Error, applied: u64, withdrawn: u64) -> Error {
