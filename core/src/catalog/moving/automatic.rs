@@ -62,11 +62,6 @@ impl Goal {
             Self::Rebalance => "automatic rebalancing",
         }
     }
-
-    /// The goal of a stored plan, if it is an automatic one.
-    pub fn from_plan_info(info: &crate::catalog::PlanInfo) -> Option<Self> {
-        [Self::SpreadAcrossZones, Self::Rebalance].into_iter().find(|goal| goal.stored_name() == info.reason)
-    }
 }
 
 #[cfg(test)]
