@@ -87,7 +87,7 @@ pub fn write(responses: &[RecordedResponse]) -> Result<String> {
 }
 
 /// Converts recorded responses into those expected from a new cluster that was restored from a backup. A backup
-/// contains only active versions, without parents, and no API keys or audit records. The new cluster's audit log has
+/// contains only active versions, without parents, and no API keys, users or audit records. The new cluster's audit log has
 /// its own key.
 pub fn expected_after_restore(mut responses: Vec<RecordedResponse>) -> Vec<RecordedResponse> {
     fn keep_active(response: &mut Value) {
@@ -104,7 +104,9 @@ pub fn expected_after_restore(mut responses: Vec<RecordedResponse>) -> Vec<Recor
             _ => {}
         }
     }
-    responses.retain(|response| !["/audit/records", "/dnc/keys"].iter().any(|path| response.query.path.contains(path)));
+    responses.retain(|response| {
+        !["/audit/records", "/dnc/keys", "/dnc/users"].iter().any(|path| response.query.path.contains(path))
+    });
     responses.iter_mut().for_each(|response| keep_active(&mut response.body));
     responses
 }

@@ -18,7 +18,7 @@ pub const ARCHIVE: &str = "server.tar.gz";
 pub const DIRECTORY: &str = "server";
 
 const ADMIN_NAME: &str = "admin@example.com";
-const ADMIN_PASSWORD: &str = "a made-up password for tests";
+const ADMIN_PASSWORD: &str = "amber lantern drifts north quietly";
 const OPTED_OUT: &str = "2015550190";
 
 /// How long a restore, with its restart, may take on a busy machine.
