@@ -26,11 +26,13 @@ BUILD_TESTED = $(if $(filter release,$(PROFILE)),build,debug)
 SHIPPED = $(CARGO_TARGET_DIR)/dist/dnc
 BUILD_SHIPPED = dist
 endif
+# Three slots for each core: see .config/nextest.toml.
+export NEXTEST_TEST_THREADS ?= $(shell echo $$((3 * $$(nproc))))
 SEED ?= 1
 MINUTES ?= 1
 SEEDS ?= 3
 
-.PHONY: help setup areas debug build-tests build dist tools pgo demo test check test-cluster test-client-mocks test-first-run test-ftc lint-workflows test-upgrade test-upgrade-offline api-test client-test clients test-clients test-hours test-integrations test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare bench-scrub flame instructions soak sim chaos chaos-smoke chaos-mutants fuzz nightly ci
+.PHONY: help setup setup-ci areas debug build-tests build dist tools pgo demo test check test-cluster test-client-mocks test-first-run test-ftc lint-workflows test-upgrade test-upgrade-offline api-test client-test clients test-clients test-hours test-integrations test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare bench-scrub flame instructions soak sim chaos chaos-smoke chaos-mutants fuzz nightly ci
 
 help:        ## list the targets
 	@grep -E '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/:.*## +/\t/' | expand -t 22
@@ -38,6 +40,9 @@ help:        ## list the targets
 setup:       ## install the build dependencies (clang, libclang) and build RocksDB
 	@tools/setup.sh
 	@tools/rocksdb.sh
+
+setup-ci:    ## install the system packages of all CI steps
+	@tools/setup.sh --tests --python --rules --console
 
 # Naming a test target turns on the features of dev-dependencies, so that the tests reuse this build.
 debug: setup ## build the unoptimized binary, for the demo and the tests

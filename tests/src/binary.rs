@@ -67,6 +67,15 @@ fn parse_dep_info(rule: &str) -> Vec<PathBuf> {
     prerequisites.replace("\\ ", "\0").split_whitespace().map(|name| PathBuf::from(name.replace('\0', " "))).collect()
 }
 
+/// Whether `binary` says that it was built without optimization.
+pub fn is_unoptimized(binary: &Path) -> bool {
+    let version = crate::command::run(&binary.display().to_string(), &["version", "--output", "json"]);
+    version
+        .ok()
+        .and_then(|json| json.parse::<serde_json::Value>().ok())
+        .is_some_and(|version| version["optimized"] == false)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

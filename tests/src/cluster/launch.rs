@@ -7,6 +7,7 @@ use anyhow::{Context, Result};
 
 use super::environment::{ClusterEnv, Placement};
 use super::{ClusterSize, LOG_FILTER, ProcessRef};
+use crate::binary::is_unoptimized;
 use crate::process::{Process, ProcessSpec, Role};
 
 /// The processes to start for a new cluster.
@@ -30,14 +31,6 @@ pub fn pin_binary(source: &Path, dir: &Path, name: &str) -> Result<PathBuf> {
 
 /// The shard count for an unoptimized binary. The Raft heartbeats of the default 16 would take most of a core.
 const DEBUG_SHARD_COUNT: u32 = 4;
-
-fn is_unoptimized(binary: &Path) -> bool {
-    let version = crate::command::run(&binary.display().to_string(), &["version", "--output", "json"]);
-    version
-        .ok()
-        .and_then(|json| json.parse::<serde_json::Value>().ok())
-        .is_some_and(|version| version["optimized"] == false)
-}
 
 /// Assigns addresses, directories and flags to every process.
 pub fn plan(

@@ -110,6 +110,11 @@ impl Cluster {
         Cluster::start_locked(ClusterSize::default(), LOG_FILTER).await
     }
 
+    /// Starts a cluster with one voter and one router, for a test that injects no fault.
+    pub async fn start_small() -> Result<Cluster> {
+        Cluster::start_locked(ClusterSize { meta: 1, nodes: 3, routers: 1 }, LOG_FILTER).await
+    }
+
     /// Like [`Self::start`], with `filter` as the value of `DNC_LOG`.
     pub async fn start_with_log_filter(filter: &str) -> Result<Cluster> {
         Cluster::start_locked(ClusterSize::default(), filter).await

@@ -81,7 +81,7 @@ const MALFORMED: [&str; 9] =
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn malformed_numbers_are_rejected_in_single_and_bulk_requests() -> Result<()> {
-    let cluster = Cluster::start().await?;
+    let cluster = Cluster::start_small().await?;
     let baseline = Baseline::set_up(&cluster).await?;
     let router = cluster.router(0).await?;
     let rest = cluster.routers[0].http;
@@ -124,7 +124,7 @@ async fn malformed_numbers_are_rejected_in_single_and_bulk_requests() -> Result<
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bulk_check_enforces_size_limits_and_keeps_duplicates() -> Result<()> {
-    let cluster = Cluster::start().await?;
+    let cluster = Cluster::start_small().await?;
     let baseline = Baseline::set_up(&cluster).await?;
     let router = cluster.router(0).await?;
     let rest = cluster.routers[0].http;
@@ -172,7 +172,7 @@ async fn bulk_check_enforces_size_limits_and_keeps_duplicates() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unreadable_list_fails_whole_import() -> Result<()> {
-    let cluster = Cluster::start().await?;
+    let cluster = Cluster::start_small().await?;
     let baseline = Baseline::set_up(&cluster).await?;
     let router = cluster.router(0).await?;
     let today = numbers::today();
@@ -226,7 +226,7 @@ async fn unreadable_list_fails_whole_import() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_import_and_suppression_arguments_are_rejected() -> Result<()> {
-    let cluster = Cluster::start().await?;
+    let cluster = Cluster::start_small().await?;
     let baseline = Baseline::set_up(&cluster).await?;
     let router = cluster.router(0).await?;
     let number = baseline.numbers.clear[0].to_string();

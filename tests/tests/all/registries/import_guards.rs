@@ -53,7 +53,7 @@ async fn expect_verdicts(router: &RouterClient, lines: impl IntoIterator<Item = 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unforced_import_never_removes_a_number_on_the_newest_list() -> Result<()> {
-    let cluster = Cluster::start().await?;
+    let cluster = Cluster::start_small().await?;
     let router = cluster.router(0).await?;
     let federal = || import_header("federal");
     router.import(federal(), &[full_list(9, 100..110)]).await?;
@@ -100,7 +100,7 @@ async fn unforced_import_never_removes_a_number_on_the_newest_list() -> Result<(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn list_truncated_at_line_boundary_is_held_but_removals_elsewhere_are_accepted() -> Result<()> {
-    let cluster = Cluster::start().await?;
+    let cluster = Cluster::start_small().await?;
     let (router, federal) = (cluster.router(0).await?, || import_header("federal"));
     // There are 5 numbers in each exchange.
     let lines: Vec<String> =

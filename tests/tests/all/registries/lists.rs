@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use dnc_core::verdict::{Cause, Verdict};
 use dnc_proto::v1;
+use dnc_tests::binary::{dnc, is_unoptimized};
 use dnc_tests::cluster::{Cluster, ClusterSize, LoopbackWith};
 use dnc_tests::grpc::{RouterClient, Upload, import_header, import_result, verdict};
 use dnc_tests::lists::{ListContents, ListGenerator, VersionTracker, checkable, full_files};
@@ -17,8 +18,10 @@ use jiff::ToSpan;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-/// Numbers on each full list.
-const LIST_SIZE: usize = 1_000_000;
+/// Numbers on each full list. The nightly run tests the optimized binary, with the larger size.
+fn list_size() -> Result<usize> {
+    Ok(if is_unoptimized(&dnc()?) { 250_000 } else { 1_000_000 })
+}
 
 /// Each change list adds this many numbers and removes as many.
 const CHANGE_LIST_SIZE: usize = 5_000;
@@ -39,8 +42,9 @@ const ROLLED_BACK: usize = 5;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bulk_checks_see_one_list_version_during_imports_and_crashes() -> Result<()> {
+    let list_size = list_size()?;
     let generator = ListGenerator::new(7);
-    let first = generator.full(LIST_SIZE);
+    let first = generator.full(list_size);
     let second = generator.next_version(&first, 20);
     let third = ListGenerator::new(8).next_version(&second, 50);
     let (first_changes, second_changes) =
@@ -55,7 +59,7 @@ async fn bulk_checks_see_one_list_version_during_imports_and_crashes() -> Result
         Cluster::start_in(ClusterSize::default(), &mut LoopbackWith(Role::Meta, "DNC_SHARDS", "16")).await?;
     let routers = [cluster.router(0).await?, cluster.router(1).await?];
     let imported = import_federal(&routers[0], &full_files(versions.contents(FIRST), day(4))).await?;
-    ensure!(imported.numbers == LIST_SIZE as u64, "{imported:?}");
+    ensure!(imported.numbers == list_size as u64, "{imported:?}");
     let background = BackgroundChecks::start(&versions, &routers);
 
     // Kill and restart a node during the second import.
@@ -66,7 +70,7 @@ async fn bulk_checks_see_one_list_version_during_imports_and_crashes() -> Result
     cluster.nodes[0].spawn()?;
     let imported = import_result(importing).await.context("import the second list")?;
     versions.mark_acknowledged(SECOND);
-    ensure!(imported.numbers == LIST_SIZE as u64 && imported.added == imported.dropped, "{imported:?}");
+    ensure!(imported.numbers == list_size as u64 && imported.added == imported.dropped, "{imported:?}");
     cluster.wait_ready(Duration::from_secs(60)).await?;
 
     // Kill the router during the third import, which must apply completely or not at all. Then retry the import.
@@ -79,7 +83,7 @@ async fn bulk_checks_see_one_list_version_during_imports_and_crashes() -> Result
     ensure!(interrupted.is_err(), "the import should fail when its router is killed: {interrupted:?}");
     let imported = import_federal(&routers[1], &files).await.context("import the third list again")?;
     versions.mark_acknowledged(THIRD);
-    ensure!(imported.numbers == LIST_SIZE as u64, "{imported:?}");
+    ensure!(imported.numbers == list_size as u64, "{imported:?}");
     cluster.routers[0].spawn()?;
     cluster.wait_ready(Duration::from_secs(60)).await?;
 
