@@ -9,7 +9,6 @@ use anyhow::{Context, Result, ensure};
 use dnc_client::Client;
 use dnc_proto::v1::{ListSyncsResponse, StartSyncRequest, StartedSync, SyncRecord, UpdateRegistryRequest};
 use indicatif::{ProgressBar, ProgressStyle};
-use jiff::Timestamp;
 use tokio::time::Instant;
 
 use super::registry::FileFlags;
@@ -154,18 +153,18 @@ fn print_history(response: &ListSyncsResponse) -> Result<()> {
         output::line(format_args!(
             "running on router {} since {}: {phase}",
             running.router,
-            format_time(&running.started_at)
+            format_timestamp(&running.started_at)
         ))?;
     }
     if response.next_at.is_some() {
-        output::line(format_args!("next sync: {}", format_time(&response.next_at)))?;
+        output::line(format_args!("next sync: {}", format_timestamp(&response.next_at)))?;
     }
     let rows: Vec<Vec<String>> = response
         .syncs
         .iter()
         .map(|sync| {
             vec![
-                format_time(&sync.started_at),
+                format_timestamp(&sync.started_at),
                 sync.trigger.clone(),
                 sync.outcome.clone(),
                 if sync.version == 0 { "-".into() } else { sync.version.to_string() },
@@ -180,9 +179,9 @@ fn print_history(response: &ListSyncsResponse) -> Result<()> {
     output::Table::new(&header, rows).keep_blanks().print()
 }
 
-fn format_time(timestamp: &Option<prost_types::Timestamp>) -> String {
-    let parsed = timestamp.as_ref().and_then(|time| Timestamp::new(time.seconds, time.nanos).ok());
-    parsed.map_or_else(|| "-".into(), |time| time.strftime("%Y-%m-%d %H:%M:%SZ").to_string())
+fn format_timestamp(timestamp: &Option<prost_types::Timestamp>) -> String {
+    let seconds = timestamp.as_ref().and_then(|time| u64::try_from(time.seconds).ok());
+    seconds.map_or_else(|| "-".into(), |seconds| dnc_clock::format_time(seconds.saturating_mul(1_000)))
 }
 
 #[cfg(test)]

@@ -9,11 +9,11 @@ use std::process::ExitCode;
 use anyhow::{Result, bail};
 use clap::Subcommand;
 use dnc_client::{Client, Error};
+use dnc_clock::format_time;
 use dnc_proto::v1::{
     ActivateVersionRequest, ActivateVersionResponse, AreaChange, DiscardVersionRequest, ListVersionsRequest,
     ListVersionsResponse, RollbackRegistryRequest, Version,
 };
-use jiff::Timestamp;
 
 use crate::args::ClientArgs;
 use crate::{UserContext, call_and_print, connect, output};
@@ -194,11 +194,6 @@ fn percent_change(before: u64, after: u64) -> String {
         return if after == 0 { "-".into() } else { "new".into() };
     }
     format!("{:+.1}%", (after as f64 / before as f64 - 1.0) * 100.0)
-}
-
-fn format_time(ms: u64) -> String {
-    let timestamp = i64::try_from(ms).ok().and_then(|ms| Timestamp::from_millisecond(ms).ok());
-    timestamp.map_or_else(|| "-".into(), |timestamp| timestamp.strftime("%Y-%m-%d %H:%M:%SZ").to_string())
 }
 
 #[cfg(test)]

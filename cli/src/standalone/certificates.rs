@@ -2,16 +2,16 @@
 //! machine cannot bypass authentication.
 
 use std::path::PathBuf;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use anyhow::{Context, Result};
+use dnc_clock::DAY;
 use dnc_standalone::write_file;
 use dnc_tls::issue::Authority;
 use dnc_tls::{Certificate, CertificateSource, PemFiles, Role, Tls, TlsMode};
 
 use crate::cert::files;
 
-const DAY: Duration = Duration::from_secs(86_400);
 const CA_DAYS: u32 = 20 * 365;
 const CERTIFICATE_DAYS: u32 = 365;
 const RENEWAL_DAYS: u32 = 30;

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use dnc_core::base::ids::NodeId;
+use dnc_core::base::time::{DAY_MS, HOUR_MS, MINUTE_MS};
 
 /// A node and the time that it reported, in milliseconds since 1970: `None` if it did not respond.
 pub type NodeClock = (NodeId, Option<u64>);
@@ -76,9 +77,9 @@ impl fmt::Display for ClockOffset {
         let ms = self.0.unsigned_abs();
         let (unit_ms, unit) = match ms {
             0..120_000 => (1_000, "seconds"),
-            120_000..7_200_000 => (60_000, "minutes"),
-            7_200_000..172_800_000 => (3_600_000, "hours"),
-            _ => (86_400_000, "days"),
+            120_000..7_200_000 => (MINUTE_MS, "minutes"),
+            7_200_000..172_800_000 => (HOUR_MS, "hours"),
+            _ => (DAY_MS, "days"),
         };
         // Round to the nearest unit, because the readings of 2 clocks are a few milliseconds apart.
         let count = (ms + unit_ms / 2) / unit_ms;
@@ -90,7 +91,6 @@ impl fmt::Display for ClockOffset {
 pub(crate) mod tests {
     use super::*;
 
-    const DAY_MS: u64 = 86_400_000;
     const NOW_MS: u64 = 20_000 * DAY_MS;
 
     pub fn clocks_of_nodes<const N: usize>(clocks: [Option<u64>; N]) -> Vec<NodeClock> {

@@ -5,12 +5,14 @@
 //! evaluated until a node has reported. If the clocks agree, cluster time is the system time.
 
 pub mod compare;
+mod convert;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwapOption;
+pub use dnc_core::base::time::{DAY_MS, HOUR_MS, MINUTE_MS};
 use dnc_core::verdict::CheckTime;
 use jiff::Timestamp;
 use jiff::civil::Date;
@@ -20,6 +22,11 @@ use tokio::sync::watch;
 use tracing::{info, warn};
 
 use self::compare::{ClockComparison, ClockOffset, NodeClock, compare};
+use self::convert::checked_timestamp;
+pub use self::convert::{format_rfc3339, format_time, timestamp_at, utc_date};
+
+/// A day in UTC, which has no daylight saving time.
+pub const DAY: Duration = Duration::from_millis(DAY_MS);
 
 /// One per process, because a wrong system clock affects everything on the machine.
 static PROCESS_CLOCK: LazyLock<Clock> = LazyLock::new(|| Clock::new(system_now_ms));
@@ -70,20 +77,11 @@ pub fn now_ms() -> u64 {
 
 /// The cluster time as a [`Timestamp`].
 pub fn timestamp() -> Timestamp {
-    to_timestamp(now_ms()).unwrap_or_default()
-}
-
-/// Formats Unix milliseconds as RFC 3339. Returns an empty string if `ms` is out of range.
-pub fn format_rfc3339(ms: u64) -> String {
-    to_timestamp(ms).map(|timestamp| timestamp.to_string()).unwrap_or_default()
-}
-
-fn to_timestamp(ms: u64) -> Option<Timestamp> {
-    i64::try_from(ms).ok().and_then(|ms| Timestamp::from_millisecond(ms).ok())
+    checked_timestamp(now_ms()).unwrap_or_default()
 }
 
 fn to_check_time(ms: u64) -> CheckTime {
-    CheckTime { today: to_timestamp(ms).unwrap_or_default().to_zoned(TimeZone::UTC).date(), ms }
+    CheckTime { today: checked_timestamp(ms).unwrap_or_default().to_zoned(TimeZone::UTC).date(), ms }
 }
 
 fn system_now_ms() -> u64 {
@@ -194,7 +192,6 @@ mod tests {
 
     /// Noon on December 20, 2026.
     const NOW_MS: u64 = 1_797_768_000_000;
-    const DAY_MS: u64 = 86_400_000;
 
     fn ten_days_behind() -> u64 {
         NOW_MS - 10 * DAY_MS

@@ -9,3 +9,4 @@ pub mod release;
 pub mod scope_name;
 pub mod share;
 pub mod shared_map;
+pub mod time;

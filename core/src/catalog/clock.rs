@@ -10,9 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Catalog, CatalogRejection, Decision};
 use crate::base::release::LEVEL_5;
+use crate::base::time::{DAY_MS, HOUR_MS};
 
-const HOUR_MS: u64 = 3_600_000;
-const DAY_MS: u64 = 24 * HOUR_MS;
 /// The longest step that is not a jump.
 const MAX_STEP_MS: u64 = DAY_MS;
 /// The longest step before the first report, measured from the last list import.

@@ -6,6 +6,7 @@ use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
 use super::{CallProfile, Confidence, LAW, PolicyMode, Provision, Rulebook, StateSet};
+use crate::base::time::HOUR_MS;
 use crate::number::PhoneNumber;
 use crate::number::jurisdiction::Jurisdiction;
 
@@ -94,7 +95,7 @@ impl AttemptRule {
     }
 
     pub fn window_ms(&self) -> u64 {
-        u64::from(self.window_hours) * 3_600_000
+        u64::from(self.window_hours) * HOUR_MS
     }
 
     /// Whether the area code or the address is in the rule's state.

@@ -4,12 +4,11 @@
 use serde::{Deserialize, Serialize};
 
 use crate::base::ids::{RegistryId, TenantId, VersionId};
+use crate::base::time::HOUR_MS;
 use crate::number::PhoneNumber;
 use crate::optouts::exemption::Exemption;
 use crate::optouts::suppression::{Removal, Suppression};
 use crate::verdict::{Matches, OptOutMatch};
-
-const HOUR_MS: u64 = 3_600_000;
 
 /// A query for the history of numbers in one shard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,12 +1,11 @@
 //! Tests that a shard stores call attempts until their window has passed.
 
+use dnc_core::base::time::HOUR_MS;
 use dnc_core::shard::attempts::{AttemptAction, AttemptReply, AttemptRequest, Limit};
 use dnc_core::shard::command::{ShardCommand, ShardReply};
 use dnc_node::testing::TestReplica;
 
 use crate::fixtures::{TENANT, number};
-
-const HOUR_MS: u64 = 3_600_000;
 
 fn request(action: AttemptAction, hour: u64) -> AttemptRequest {
     let (call, tags) = Default::default();

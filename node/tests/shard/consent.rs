@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_core::base::ids::{RequestId, TenantId};
+use dnc_core::base::time::DAY_MS;
 use dnc_core::optouts::exemption::{Basis, Exemption, Refusal};
 use dnc_core::optouts::suppression::latest_day;
 use dnc_core::shard::command::{Refusals, ShardCommand};
@@ -14,7 +15,6 @@ use dnc_node::testing::TestReplica;
 use crate::fixtures::{audited, exemption, number, removal};
 use crate::restoring::{export_table, restore_copy};
 
-const DAY_MS: u64 = 86_400_000;
 const FIRST_DAY: u64 = 20_000;
 
 /// The day of each source's active consent, and of the person's latest no.

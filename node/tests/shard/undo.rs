@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use dnc_core::base::ids::{RequestId, TenantId};
+use dnc_core::base::time::DAY_MS;
 use dnc_core::optouts::exemption::{Basis, Exemption, SUPERSEDED_REASON};
 use dnc_core::optouts::suppression::{Origin, Removal, Suppression, latest_day};
 use dnc_core::optouts::undo::{Replacement, Replacements, Undo, UndoCounts, UndoState, UndoTarget, source_key};
@@ -15,7 +16,6 @@ use dnc_node::testing::TestReplica;
 use crate::fixtures::{INTERNAL, audited, exemption, number, removal};
 use crate::restoring::{export_table, restore_copy};
 
-const DAY_MS: u64 = 86_400_000;
 const SOURCES: [&str; 2] = ["crm", "shop"];
 const CUSTOMER: Act = Act::Import { source: 0, since: Some(1), replace: false, is_tracked: true };
 

@@ -6,9 +6,9 @@
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use dnc_clock::DAY;
 use dnc_meta::Issuer;
 use dnc_tls::{PemFiles, Role, Tls, TlsMode};
 use serde::{Deserialize, Serialize};
@@ -20,7 +20,6 @@ use crate::roles::hostname;
 
 /// Maximum length of a process name in a certificate.
 const MAX_NAME_LEN: usize = 64;
-const DAY: Duration = Duration::from_secs(86_400);
 
 /// A server's TLS settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,8 +1,6 @@
 use super::AttemptAction::*;
 use super::*;
-
-const MINUTE: u64 = 60_000;
-const DAY: u64 = 1_440 * MINUTE;
+use crate::base::time::{DAY_MS, MINUTE_MS};
 
 /// A number with a limit of 3 a day.
 #[derive(Default)]
@@ -30,7 +28,7 @@ impl Number {
             call: CallKey::new(call_id),
             at_ms,
             tags: tags(brand),
-            limits: vec![Limit { max: 3, window_ms: DAY, filter: tags(brand) }],
+            limits: vec![Limit { max: 3, window_ms: DAY_MS, filter: tags(brand) }],
         }
     }
 
@@ -40,7 +38,7 @@ impl Number {
     }
 
     fn used(&mut self, brand: &str) -> u32 {
-        match self.send(Read, "", brand, DAY / 2) {
+        match self.send(Read, "", brand, DAY_MS / 2) {
             AttemptReply::Within { used, .. } | AttemptReply::Reached { used, .. } => used,
             other => panic!("{other:?}"),
         }
@@ -51,9 +49,9 @@ impl Number {
 fn the_fourth_attempt_waits_until_the_first_has_left_the_window() {
     let mut number = Number::default();
     for used in 1..=3 {
-        assert_eq!(number.send(Reserve, "", "", u64::from(used) * MINUTE), AttemptReply::Within { limit: 0, used });
+        assert_eq!(number.send(Reserve, "", "", u64::from(used) * MINUTE_MS), AttemptReply::Within { limit: 0, used });
     }
-    let next_ms = MINUTE + DIAL_TIME_MS + DAY;
+    let next_ms = MINUTE_MS + DIAL_TIME_MS + DAY_MS;
     assert_eq!(number.send(Reserve, "", "", next_ms - 1), AttemptReply::Reached { limit: 0, used: 3, next_ms });
     assert_eq!(number.send(Reserve, "", "", next_ms), AttemptReply::Within { limit: 0, used: 3 });
 }
@@ -62,7 +60,7 @@ fn the_fourth_attempt_waits_until_the_first_has_left_the_window() {
 fn only_a_retry_or_the_same_call_id_within_a_minute_reuses_a_reservation() {
     for (call_id, used) in [("c", 2), ("", 3), ("null", 3), ("${UNIQUEID}", 3), ("{9F1C-77A2}", 2)] {
         let mut number = Number::default();
-        for at_ms in [0, MINUTE - 1, MINUTE] {
+        for at_ms in [0, MINUTE_MS - 1, MINUTE_MS] {
             let request = number.request(Reserve, call_id, "", at_ms);
             assert_eq!(number.log.apply(&request), number.log.apply(&request));
         }
@@ -91,27 +89,27 @@ fn only_declared_names_have_separate_counts() {
 fn a_release_frees_only_its_own_reservation() {
     let mut number = Number::default();
     for minute in [0, 10] {
-        number.send(Reserve, "lead", "", minute * MINUTE);
+        number.send(Reserve, "lead", "", minute * MINUTE_MS);
     }
-    let release = number.request(Release, "lead", "", 10 * MINUTE);
+    let release = number.request(Release, "lead", "", 10 * MINUTE_MS);
     assert_eq!(number.log.apply(&release), AttemptReply::Applied(true));
-    assert_eq!(number.send(Release, "lead", "", 10 * MINUTE), AttemptReply::Applied(false));
-    number.send(Reserve, "lead", "", 10 * MINUTE + 1);
+    assert_eq!(number.send(Release, "lead", "", 10 * MINUTE_MS), AttemptReply::Applied(false));
+    number.send(Reserve, "lead", "", 10 * MINUTE_MS + 1);
     assert_eq!((number.log.apply(&release), number.used("")), (AttemptReply::Applied(true), 2));
     // The call that was not dialed is the one that the limit refused.
     for minute in [20, 30] {
-        number.send(Reserve, "lead", "", minute * MINUTE);
+        number.send(Reserve, "lead", "", minute * MINUTE_MS);
     }
-    assert_eq!((number.send(Release, "lead", "", 31 * MINUTE), number.used("")), (AttemptReply::Applied(false), 3));
+    assert_eq!((number.send(Release, "lead", "", 31 * MINUTE_MS), number.used("")), (AttemptReply::Applied(false), 3));
 }
 
 #[test]
 fn a_reported_call_counts_once_and_cannot_be_released() {
     for (reserved, reported, at_ms, used) in [
-        ("c", "c", 5 * MINUTE, 1),
+        ("c", "c", 5 * MINUTE_MS, 1),
         ("c", "", 5_000, 1),
         ("", "c", 5_000, 1),
-        ("c", "", 5 * MINUTE, 2),
+        ("c", "", 5 * MINUTE_MS, 2),
         ("d", "c", 5_000, 2),
     ] {
         let mut number = Number::default();
@@ -119,7 +117,7 @@ fn a_reported_call_counts_once_and_cannot_be_released() {
         for _ in 0..2 {
             number.send(Report(at_ms), reported, "", at_ms);
         }
-        number.send(Release, reported, "", 6 * MINUTE);
+        number.send(Release, reported, "", 6 * MINUTE_MS);
         assert_eq!(number.used(""), used, "{reserved} {reported} {at_ms}");
     }
 }
@@ -132,7 +130,7 @@ fn attempts_that_do_not_fit_block_the_number_until_they_expire() {
     }
     assert_eq!(number.log.attempts.len(), MAX_ATTEMPTS);
     assert_eq!(
-        number.send(Reserve, "", "Vale", DAY),
-        AttemptReply::Reached { limit: 0, used: 0, next_ms: DAY + DIAL_TIME_MS }
+        number.send(Reserve, "", "Vale", DAY_MS),
+        AttemptReply::Reached { limit: 0, used: 0, next_ms: DAY_MS + DIAL_TIME_MS }
     );
 }

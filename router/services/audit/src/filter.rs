@@ -2,6 +2,7 @@
 
 use std::ops::RangeInclusive;
 
+use dnc_clock::utc_date;
 use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::number::PhoneNumber;
 use dnc_proof::entry::RecordKind;
@@ -12,7 +13,7 @@ use jiff::civil::Date;
 use jiff::tz::TimeZone;
 
 use crate::archive::ScanScope;
-use crate::convert::{self, millis, utc_date};
+use crate::convert::{self, millis};
 
 const VERDICTS: [&str; 3] = ["CLEAR", "LISTED", "UNKNOWN"];
 

@@ -20,7 +20,7 @@ use tokio::time::Instant;
 use crate::archive::name::{BlockName, RecordId};
 use crate::archive::{BlockScan, Log, ScanScope};
 use crate::filter::Filter;
-use crate::{Audit, Error, JOB_TIMEOUT, ReadAccess, convert};
+use crate::{Audit, Error, JOB_TIMEOUT, ReadAccess};
 
 const DEFAULT_PAGE_SIZE: u32 = 100;
 const MAX_PAGE_SIZE: u32 = 1_000;
@@ -109,7 +109,7 @@ pub fn record_to_proto(
     };
     v1::AuditRecord {
         id: RecordId(position.0, position.1 as usize).to_string(),
-        at: format!("{:.3}", convert::timestamp(record.at_ms)),
+        at: format!("{:.3}", dnc_clock::timestamp_at(record.at_ms)),
         event: outcome.event,
         phone_number: if record.number == 0 { String::new() } else { format!("+{}", record.number) },
         verdict: outcome.verdict,

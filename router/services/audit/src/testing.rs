@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+pub use dnc_clock::DAY_MS;
 use dnc_clock::now_ms;
 use dnc_cluster::testing::{FakeCluster, clear_evaluation, number};
 use dnc_core::catalog::BootstrapConfig;
@@ -18,7 +19,6 @@ use tokio::time::Instant;
 use super::*;
 
 pub const FULL_ACCESS: ReadAccess = ReadAccess { tenant: DEFAULT_TENANT_ID, may_see_cluster: true };
-pub const DAY_MS: u64 = 86_400_000;
 pub const ANN: &str = "+12015550100";
 pub const BOB: &str = "+12015550101";
 

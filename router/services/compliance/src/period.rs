@@ -8,7 +8,7 @@ use dnc_audit::Error;
 use dnc_audit::archive::name::BlockName;
 use dnc_audit::archive::{Log, LogOpening, Omissions, ScanScope};
 use dnc_audit::convert::{midnight_ms, millis};
-use dnc_clock::format_rfc3339;
+use dnc_clock::{DAY_MS, format_rfc3339};
 use dnc_core::catalog::Catalog;
 use dnc_core::catalog::audit::RecordingMode;
 use dnc_diagnostic::{Diagnostic, reason};
@@ -20,7 +20,7 @@ use jiff::civil::Date;
 use crate::ComplianceService;
 use crate::violations::corrections::Corrections;
 use crate::violations::number_records::CheckGap;
-use crate::violations::{CHECK_VALIDITY_MS, DAY_MS, MAX_SPREAD_MS, UndeterminedCause, events};
+use crate::violations::{CHECK_VALIDITY_MS, MAX_SPREAD_MS, UndeterminedCause, events};
 
 /// The log's first entry is dated up to this long after recording starts.
 const OPENING_DELAY_MS: u64 = 1_000;

@@ -90,14 +90,13 @@ fn skew_problem(process: &str, offset: ClockOffset) -> Problem {
 
 #[cfg(test)]
 mod tests {
-    use dnc_clock::compare::compare;
+    use dnc_clock::{DAY_MS, compare::compare};
     use dnc_cluster::testing::nodes_with_clocks;
     use dnc_proto::internal::VoterSeen;
 
     use super::*;
 
     const NOW_MS: u64 = 1_797_768_000_000;
-    const DAY_MS: u64 = 86_400_000;
 
     fn skew_messages(own_ms: u64, nodes: [Option<u64>; 3], voters: Option<&VotersResponse>) -> Vec<String> {
         let problems = problems(compare(own_ms, &dnc_cluster::node_clocks(&nodes_with_clocks(nodes))).as_ref(), voters);

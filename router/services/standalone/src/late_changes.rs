@@ -23,7 +23,7 @@ const MAX_NAMED_CHANGES: usize = 20;
 impl ServerState {
     /// A warning that is shown for a week. It blocks no call, because the numbers in question stay blocked.
     pub(crate) fn skipped_entries_warning(&self, now_ms: u64) -> Option<&'static str> {
-        (now_ms < self.skipped_entries_ms + 7 * 86_400_000).then_some(
+        (now_ms < self.skipped_entries_ms + 7 * dnc_clock::DAY_MS).then_some(
             "the old server came back with exemptions or removed opt-outs from after the backup. They were not applied \
              here, so those numbers stay blocked; import your customer files again, and re-enter the rest from its audit log",
         )

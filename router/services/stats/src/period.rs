@@ -57,7 +57,7 @@ impl Period {
 
     /// Whether a time in Unix milliseconds falls within the period.
     pub fn contains_ms(self, ms: u64) -> bool {
-        utc_date(ms).is_some_and(|day| self.first <= day && day <= self.last)
+        (self.first..=self.last).contains(&dnc_clock::utc_date(ms))
     }
 }
 
@@ -67,11 +67,6 @@ fn parse_date(field: &'static str, text: &str) -> Result<Date, InvalidField> {
     }
     let is_plain_date = text.len() == 10 && text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-');
     text.parse().ok().filter(|_| is_plain_date).ok_or_else(|| InvalidField::new(field, "must be a date as YYYY-MM-DD"))
-}
-
-fn utc_date(ms: u64) -> Option<Date> {
-    let at = jiff::Timestamp::from_millisecond(i64::try_from(ms).ok()?).ok()?;
-    Some(at.to_zoned(jiff::tz::TimeZone::UTC).date())
 }
 
 #[cfg(test)]

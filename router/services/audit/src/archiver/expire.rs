@@ -10,9 +10,9 @@ use dnc_proof::entry::{LogEvent, Partition, RecordKind};
 use jiff::civil::Date;
 
 use super::Archiver;
+use crate::Error;
 use crate::archive::Retention;
 use crate::archive::name::BLOCKS_DIR;
-use crate::{Error, convert};
 
 // === impl Archiver ===
 
@@ -20,7 +20,7 @@ impl Archiver {
     /// Deletes the blocks that are past their retention period at `now_ms`. Deletes none while the clock is not
     /// trusted, or while this cluster is taking over another cluster's archive.
     pub async fn expire(self: &Arc<Self>, now_ms: u64) -> Result<(), Error> {
-        let (archive, today) = (&self.archive, convert::utc_date(now_ms));
+        let (archive, today) = (&self.archive, dnc_clock::utc_date(now_ms));
         self.open().await?;
         archive.storage.delete_stale_temp_files().await?;
         archive.keys.storage.delete_stale_temp_files().await?;
@@ -45,7 +45,7 @@ impl Archiver {
     }
 
     async fn expire_day(self: &Arc<Self>, tenant: &str, day: Date, now_ms: u64) -> Result<(), Error> {
-        let (mut blocks, today) = (self.archive.blocks(tenant, day).await?, convert::utc_date(now_ms));
+        let (mut blocks, today) = (self.archive.blocks(tenant, day).await?, dnc_clock::utc_date(now_ms));
         let mut retention = Retention::for_dir(&self.cluster.snapshot().catalog, tenant, today);
         if blocks.keys().any(|name| retention.is_expired(&name.partition)) {
             // Read the catalog through the meta group's log, so that a router with a stale copy cannot miss a legal

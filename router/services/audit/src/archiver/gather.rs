@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use dnc_clock::DAY_MS;
 use dnc_cluster::SharedCluster;
 use dnc_core::base::ids::{Position, ShardId, TenantId};
 use dnc_core::catalog::Catalog;
@@ -37,7 +38,6 @@ const MAX_ROUND_TEXT_BYTES: usize = 4 * MAX_TEXT_BYTES;
 const MAX_CONCURRENT_READS: usize = 4;
 /// Limits the days that get a record of a gap, because the gap of a previously unknown router has no start time.
 const MAX_GAP_DAYS: usize = 31;
-const DAY_MS: u64 = 86_400_000;
 
 /// The first page of each journal that was read.
 #[derive(Default)]
@@ -261,7 +261,7 @@ impl BlockGrouper<'_> {
         fill: impl FnOnce(&mut RecordsBuilder),
     ) -> Result<(), Error> {
         let partition =
-            Partition { tenant: convert::archive_dir(self.catalog, tenant)?, day: convert::utc_date(at_ms), kind };
+            Partition { tenant: convert::archive_dir(self.catalog, tenant)?, day: dnc_clock::utc_date(at_ms), kind };
         let block = self.open.entry(partition.clone()).or_default();
         let before = block.text_bytes();
         fill(block);

@@ -72,7 +72,7 @@ impl Archiver {
     async fn has_later_keys(&self, log: &Log) -> Result<bool, Error> {
         let keys = &self.archive.keys;
         let first_day =
-            convert::utc_date(convert::millis(last_entry_time(log).await?)).yesterday().unwrap_or(Date::MIN);
+            dnc_clock::utc_date(convert::millis(last_entry_time(log).await?)).yesterday().unwrap_or(Date::MIN);
         for tenant in keys.storage.list("").await? {
             let days = keys.storage.list(&tenant).await?;
             for day in days.iter().filter_map(|day| day.parse().ok()).filter(|day| *day >= first_day) {

@@ -24,8 +24,8 @@ use super::head::{LogHead, SHARD_TIMEOUT};
 use super::open::LogSession;
 use crate::archive::Log;
 use crate::archive::name::BlockName;
-use crate::convert::timestamp;
 use crate::{Error, telemetry};
+use dnc_clock::timestamp_at;
 
 /// How many blocks are encrypted and written concurrently.
 const MAX_CONCURRENT_WRITES: usize = 4;
@@ -96,7 +96,7 @@ impl Archiver {
         blocks: Vec<(Partition, Records)>,
         log_events: &[LogEvent],
     ) -> Result<Log, Error> {
-        let at = timestamp(head.at_ms);
+        let at = timestamp_at(head.at_ms);
         // The other events come first, so that an expiry does not apply to the blocks of this round.
         let mut entries: Vec<String> =
             log_events.iter().map(|event| Entry { at, event: event.clone() }.encode()).collect();

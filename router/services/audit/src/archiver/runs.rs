@@ -12,8 +12,8 @@ use dnc_planted::Bug;
 use dnc_proof::entry::{Gap, GapCause, LogEvent};
 use serde::{Deserialize, Serialize};
 
-use crate::convert::timestamp;
 use crate::record::batch::Batch;
+use dnc_clock::timestamp_at;
 
 /// A gap is logged for a router that has sent nothing for this long (3 heartbeats).
 const SILENCE_TIMEOUT_MS: u64 = 15_000;
@@ -139,8 +139,8 @@ impl Run {
             cause,
             router,
             run,
-            from: timestamp(times.0),
-            until: times.1.map(timestamp),
+            from: timestamp_at(times.0),
+            until: times.1.map(timestamp_at),
             records_before,
             records,
         })

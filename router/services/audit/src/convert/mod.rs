@@ -28,7 +28,7 @@ pub use self::change::change_outcome;
 pub use self::check::check_outcome;
 pub use self::event::event_outcome;
 pub use self::names::*;
-pub use self::time::{detail_ms, midnight_ms, millis, timestamp, utc_date};
+pub use self::time::{detail_ms, midnight_ms, millis};
 use crate::Error;
 
 /// Formats the value of [`MISSING_FIELDS`].

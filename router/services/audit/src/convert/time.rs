@@ -4,11 +4,6 @@ use dnc_proof::facts::RecordOutcome;
 use jiff::Timestamp;
 use jiff::civil::Date;
 
-/// Converts Unix milliseconds to a timestamp, saturating at the maximum.
-pub fn timestamp(ms: u64) -> Timestamp {
-    i64::try_from(ms).ok().and_then(|ms| Timestamp::from_millisecond(ms).ok()).unwrap_or(Timestamp::MAX)
-}
-
 /// Converts a timestamp to Unix milliseconds. Returns 0 for times before 1970.
 pub fn millis(at: Timestamp) -> u64 {
     u64::try_from(at.as_millisecond()).unwrap_or(0)
@@ -17,11 +12,6 @@ pub fn millis(at: Timestamp) -> u64 {
 /// Parses a record's detail as a time in Unix milliseconds. Returns `None` if it is missing or invalid.
 pub fn detail_ms(outcome: &RecordOutcome, detail: &str) -> Option<u64> {
     outcome.detail(detail).parse().ok().map(millis)
-}
-
-/// Returns the UTC date of a time in Unix milliseconds.
-pub fn utc_date(ms: u64) -> Date {
-    jiff::tz::Offset::UTC.to_datetime(timestamp(ms)).date()
 }
 
 /// Returns the start of a UTC day in Unix milliseconds.

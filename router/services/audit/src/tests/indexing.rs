@@ -84,6 +84,6 @@ async fn erasure_and_expiry_delete_the_segments_that_had_their_records() {
         .fake
         .change(Change::PatchTenant(SettingsPatch { audit, ..SettingsPatch::new(DEFAULT_TENANT_ID, None) }.into()));
     fixture.audit.archiver().expect("an archiver").expire(now_ms()).await.expect("expired");
-    let oldest = convert::utc_date(now_ms() - 10 * DAY_MS).to_string();
+    let oldest = dnc_clock::utc_date(now_ms() - 10 * DAY_MS).to_string();
     assert!(fixture.segment_files().iter().all(|file| *file.file_name().expect("a name").to_string_lossy() >= *oldest));
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use dnc_clock::HOUR_MS;
 use dnc_cluster::testing::FakeCluster;
 use dnc_core::base::ids::{RegistryId, RequestId};
 use dnc_core::catalog::tenant::DEFAULT_TENANT_ID;
@@ -26,8 +27,6 @@ use crate::change_log::{Checkpoint, FeedPosition, RemovedOptOuts};
 use crate::manifest::{BackupFile, MANIFEST_FILE, table_file};
 use crate::plan::RestorePlan;
 use crate::{BackupOptions, blocks, create, manifest};
-
-const HOUR_MS: u64 = 3_600_000;
 
 /// A backup location, and the cluster that it is a backup of. Opt-outs are numbered from 0.
 struct Location {

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use dnc_audit::convert;
 use dnc_cluster::actor;
 use dnc_cluster::attempts::AttemptClient;
 use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
@@ -30,7 +29,7 @@ pub(super) fn requests(view: &View, tenant: TenantId, calls: &[ReportedCall], no
         return Vec::new();
     };
     let (rules, mut repeats) =
-        (Rulebook::for_tenant(view, tenant).attempt_rules(convert::utc_date(now_ms)), BTreeMap::new());
+        (Rulebook::for_tenant(view, tenant).attempt_rules(dnc_clock::utc_date(now_ms)), BTreeMap::new());
     let request = |call: &ReportedCall| {
         let is_other = |field| call.details.get(field).is_some_and(|value| value == OTHER);
         let campaign = Some(call.campaign.as_str()).filter(|name| !name.is_empty());

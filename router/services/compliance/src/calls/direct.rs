@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use dnc_audit::Error;
 use dnc_audit::archive::{Log, ScanScope};
-use dnc_audit::{Error, convert};
-use dnc_clock::format_rfc3339;
+use dnc_clock::{DAY_MS, format_rfc3339};
 use dnc_core::base::ids::{RequestId, TenantId};
 use dnc_files::{is_routine_disposition, is_stop_disposition};
 use dnc_proof::block::Block;
@@ -19,7 +19,6 @@ use super::ReportedCall;
 use super::details::{CALL, FIRST_NOTE_AT, IMPORT_ID, PROCESS, TIME_PRECISION, UNKNOWN_DISPOSITION};
 use crate::ComplianceService;
 use crate::period::Period;
-use crate::violations::DAY_MS;
 use crate::violations::events::{EventContext, decode_outcomes};
 
 /// Reports and dismissals treat all direct calls as one import with this ID and name.
@@ -84,7 +83,7 @@ impl Markers {
 impl ComplianceService {
     /// Whether calls that an earlier release recorded may have a request that the period's own records do not show.
     pub(crate) async fn has_unmarked_notes(&self, log: &Arc<Log>, dir: &str, period: &Period) -> Result<bool, Error> {
-        let days = Date::MIN..=convert::utc_date(*period.times.end());
+        let days = Date::MIN..=dnc_clock::utc_date(*period.times.end());
         let scope = ScanScope::new(dir, days, Some(RecordKind::Calls));
         let first_recorded = {
             let inventory = self.audit.archiver()?.inventory(log).await?;

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use dnc_audit::archive::{Log, ScanScope};
 use dnc_audit::{Error, convert};
+use dnc_clock::DAY_MS;
 use dnc_core::base::ids::TenantId;
 use dnc_proof::block::Block;
 use dnc_proof::entry::RecordKind;
@@ -21,7 +22,6 @@ use tokio::time::{Instant, timeout_at};
 
 use super::details::{CALL, LINE};
 use crate::ComplianceService;
-use crate::violations::DAY_MS;
 use crate::violations::events::decode_outcomes;
 
 /// About 18 MB. Each tenant in the cache gets an equal share.
@@ -151,7 +151,7 @@ impl ComplianceService {
             if from_index >= log.size() || is_full() {
                 continue;
             }
-            let date = convert::utc_date(day * DAY_MS);
+            let date = dnc_clock::utc_date(day * DAY_MS);
             let mut scan = self
                 .audit
                 .scan(&log, ScanScope { from_index, ..ScanScope::new(&dir, date..=date, Some(RecordKind::Calls)) })

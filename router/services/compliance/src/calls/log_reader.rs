@@ -5,7 +5,7 @@ use std::io::{Read, Seek};
 
 use dnc_api::upload::UploadedFile;
 use dnc_audit::convert::{midnight_ms, millis};
-use dnc_clock::format_rfc3339;
+use dnc_clock::{DAY_MS, format_rfc3339};
 use dnc_core::base::failure::MAX_ID_BYTES;
 use dnc_diagnostic::{Diagnose, Diagnostic, reason};
 use dnc_files::{Field, LineError, ListFileError, REASON_COLUMN, ReadAs, Record, SkipReason, TimeParser};
@@ -15,7 +15,6 @@ use jiff::Timestamp;
 use super::replacement::CallSample;
 use super::{MAX_AGE_MS, MAX_CLOCK_SKEW_MS, ReportedCall, RowKind, address, fields};
 use crate::Error;
-use crate::violations::DAY_MS;
 
 /// A call's line lets it fix a rejected row. Beyond the rows of a spreadsheet, that is not worth the space.
 const MAX_STORED_LINE: u64 = 1 << 20;

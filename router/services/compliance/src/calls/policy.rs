@@ -86,7 +86,7 @@ impl<'a> CallPolicyEvaluator<'a> {
 
     /// `evaluation` is the number's evaluation at the time of the call, if known.
     pub fn evaluate(&mut self, call: &ReportedCall, evaluation: Option<&Evaluation>) -> CallPolicyResults {
-        let (options, at) = (&self.tenant.options, convert::timestamp(call.at_ms));
+        let (options, at) = (&self.tenant.options, dnc_clock::timestamp_at(call.at_ms));
         let profile =
             options.resolve_profile(call.options.profile, Some(call.campaign.as_str()).filter(|name| !name.is_empty()));
         let effective_mode = |mode: PolicyMode| {
@@ -101,12 +101,12 @@ impl<'a> CallPolicyEvaluator<'a> {
         let consent = effective_mode(options.policies.consent).zip(evaluation.filter(|_| self.is_view_at_call_time));
         let consent = consent.map(|(mode, evaluation)| {
             let consents = [None, Some(Purpose::Informational)].map(|purpose| evaluation.consent_for(purpose));
-            let (has_profile, day) = (call.options.profile != CallProfile::default(), convert::utc_date(call.at_ms));
+            let (has_profile, day) = (call.options.profile != CallProfile::default(), dnc_clock::utc_date(call.at_ms));
             let key = (profile, has_profile, evaluation.line_type, evaluation.consent_place, consents, day);
             self.consents.entry(key).or_insert_with(|| ConsentFacts::new(self.rulebook, mode, key)).clone()
         });
         let attempts = effective_mode(options.policies.attempts.mode).map(|mode| {
-            let rules = self.rulebook.attempt_rules(convert::utc_date(call.at_ms));
+            let rules = self.rulebook.attempt_rules(dnc_clock::utc_date(call.at_ms));
             (mode, StoredLimit::encode_all(&rules, &options.campaigns))
         });
         CallPolicyResults { hours, consent, attempts, rules_version: self.rules_version.clone() }

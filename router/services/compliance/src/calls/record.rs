@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use dnc_audit::convert;
-use dnc_clock::format_rfc3339;
+use dnc_clock::{DAY_MS, format_rfc3339};
 use dnc_cluster::actor;
 use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::base::ids::TenantId;
@@ -29,7 +29,6 @@ use super::details::{
 use super::history::CallHistory;
 use super::known::Fingerprint;
 use super::{MAX_AGE_MS, MAX_CLOCK_SKEW_MS, REQUIRED_FIELDS, ReportedCall, RowKind};
-use crate::violations::DAY_MS;
 use crate::{ComplianceService, Error};
 
 /// The maximum number of calls, and of unread rows, in one request.

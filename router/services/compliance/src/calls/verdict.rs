@@ -376,7 +376,7 @@ impl EpochEvaluator<'_> {
         mut matches: Matches,
         scope: &CallScope,
     ) -> Result<Evaluation, UndeterminedCause> {
-        let (PastView { view, deleted }, now) = (self.past, CheckTime { today: convert::utc_date(at_ms), ms: at_ms });
+        let (PastView { view, deleted }, now) = (self.past, CheckTime { today: dnc_clock::utc_date(at_ms), ms: at_ms });
         if !self.is_view_at_call_time {
             matches = Matches { opt_outs: matches.opt_outs, ..Matches::default() };
         }

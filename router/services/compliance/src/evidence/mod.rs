@@ -175,7 +175,7 @@ impl ComplianceService {
     ) -> Result<(Vec<ReportEvent>, BTreeMap<RecordId, v1::AuditRecord>), Error> {
         let by_number =
             |number| Filter { number: Some(number), times: 0..=u64::MAX, call_id: None, verdict: None, kind: None };
-        let [first, last] = [*period.times.start(), *period.times.end()].map(convert::utc_date);
+        let [first, last] = [*period.times.start(), *period.times.end()].map(dnc_clock::utc_date);
         let (number, last, mut events, mut records) =
             (number.to_u64(), last.saturating_add(Span::new().days(1)), Vec::new(), BTreeMap::new());
         let day_before = first.saturating_sub(Span::new().days(1));

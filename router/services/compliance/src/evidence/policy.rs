@@ -1,7 +1,8 @@
 //! Describes calling hours and consent results in plain sentences, for the evidence page.
 
+use dnc_audit::convert::millis;
 use dnc_audit::convert::policy::*;
-use dnc_audit::convert::{millis, timestamp};
+use dnc_clock::timestamp_at;
 use dnc_core::policy::{Compliance, LAW};
 use dnc_proto::v1::AuditRecord;
 use jiff::tz::TimeZone;
@@ -29,7 +30,7 @@ impl SentenceWriter<'_> {
             let local = |name| {
                 Some(format!(
                     "{} in {name}",
-                    timestamp(at_ms).to_zoned(TimeZone::get(name).ok()?).strftime("%a %-I:%M %p")
+                    timestamp_at(at_ms).to_zoned(TimeZone::get(name).ok()?).strftime("%a %-I:%M %p")
                 ))
             };
             let times: Vec<String> = detail(call, TIME_ZONES).split(", ").filter_map(local).collect();

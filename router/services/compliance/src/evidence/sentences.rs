@@ -1,6 +1,7 @@
 //! Describes audit records in plain sentences, for the evidence page.
 
-use dnc_audit::convert::{self, timestamp};
+use dnc_audit::convert;
+use dnc_clock::timestamp_at;
 use dnc_core::number::PhoneNumber;
 use dnc_core::optouts::reassigned::{AnswerKind, ReassignedAnswer, next_refresh};
 use dnc_proto::v1::{AuditRecord, Evidence};
@@ -93,11 +94,11 @@ pub fn format_number(number: PhoneNumber) -> String {
 
 impl SentenceWriter<'_> {
     pub fn time(&self, ms: u64) -> String {
-        timestamp(ms).to_zoned(self.zone.clone()).strftime("%a %b %-d, %Y, %-I:%M:%S %p %Z").to_string()
+        timestamp_at(ms).to_zoned(self.zone.clone()).strftime("%a %b %-d, %Y, %-I:%M:%S %p %Z").to_string()
     }
 
     pub fn minute(&self, ms: u64) -> String {
-        timestamp(ms).to_zoned(self.zone.clone()).strftime("%a %b %-d, %Y, %-I:%M %p %Z (no seconds)").to_string()
+        timestamp_at(ms).to_zoned(self.zone.clone()).strftime("%a %b %-d, %Y, %-I:%M %p %Z (no seconds)").to_string()
     }
 
     fn detail_time(&self, record: &AuditRecord, name: &str) -> Option<String> {
@@ -106,8 +107,8 @@ impl SentenceWriter<'_> {
 
     /// Formats the time of an opt-out request. Midnight UTC represents a date without a time.
     pub fn request_time(&self, ms: u64) -> String {
-        if ms.is_multiple_of(86_400_000) {
-            convert::utc_date(ms).strftime("%a %b %-d, %Y").to_string()
+        if ms.is_multiple_of(dnc_clock::DAY_MS) {
+            dnc_clock::utc_date(ms).strftime("%a %b %-d, %Y").to_string()
         } else if ms.is_multiple_of(60_000) {
             self.minute(ms)
         } else {

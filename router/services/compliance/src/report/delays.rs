@@ -3,13 +3,14 @@
 use std::ops::RangeInclusive;
 
 use dnc_audit::convert::{OPT_OUT_ADDED, OPT_OUT_REMOVED, UNDONE, detail_ms};
+use dnc_clock::DAY_MS;
 use dnc_proof::block::Block;
 use dnc_proof::facts::RecordOutcome;
 use dnc_proto::v1;
 use foldhash::HashMap;
 
 use crate::violations::facts::TextHash;
-use crate::violations::{DAY_MS, MAX_DELAY_MS, MAX_REDO_MS};
+use crate::violations::{MAX_DELAY_MS, MAX_REDO_MS};
 
 /// Further opt-outs still count after they are undone.
 const MAX_TRACKED: usize = 400_000;

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use dnc_audit::archive::name::BlockName;
 use dnc_audit::archive::{Log, Omissions, ScanScope};
 use dnc_audit::{Error, convert};
+use dnc_clock::DAY_MS;
 use dnc_core::base::ids::TenantId;
 use dnc_core::number::generate::mix;
 use dnc_proof::block::Block;
@@ -25,7 +26,7 @@ use crate::ComplianceService;
 use crate::period::Period;
 use crate::violations::events::{self, EventReader, ReportEvent};
 use crate::violations::matcher::Matcher;
-use crate::violations::{AssessedCall, CHECK_VALIDITY_DAYS, DAY_MS, MAX_SPREAD_MS, ReportItem};
+use crate::violations::{AssessedCall, CHECK_VALIDITY_DAYS, MAX_SPREAD_MS, ReportItem};
 
 /// Events that are sorted in memory at a time: 15 to 35 MB.
 pub const RUN_LENGTH: usize = if cfg!(test) { 64 } else { 1 << 17 };

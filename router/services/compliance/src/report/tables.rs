@@ -3,12 +3,13 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use dnc_clock::{DAY_MS, HOUR_MS, MINUTE_MS};
 use dnc_core::base::digits::thousands;
 use dnc_proto::v1;
 
 use crate::calls::direct::DIRECT_ID;
 use crate::html::{NOT_MET, Table, UNDETERMINED, describe_reason};
-use crate::violations::{DAY_MS, UndeterminedCause, ViolationKind};
+use crate::violations::{UndeterminedCause, ViolationKind};
 
 /// Returns the non-empty tables of the audit section, or none if that section is incomplete.
 pub fn tables(audit: &v1::AuditReport) -> Vec<Table> {
@@ -244,7 +245,7 @@ fn format_delay(ms: u64) -> String {
     if ms == 0 {
         return "none on record".into();
     }
-    let units = [(DAY_MS, "days"), (3_600_000, "hours"), (60_000, "minutes"), (1_000, "seconds")];
+    let units = [(DAY_MS, "days"), (HOUR_MS, "hours"), (MINUTE_MS, "minutes"), (1_000, "seconds")];
     units
         .into_iter()
         .find(|(unit, _)| ms >= 2 * unit)

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 
 use dnc_audit::archive::name::{BlockName, RecordId};
 use dnc_audit::convert;
-use dnc_clock::format_rfc3339;
+use dnc_clock::{DAY_MS, format_rfc3339};
 use dnc_core::base::ids::RequestId;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proof::block::Block;
@@ -25,7 +25,7 @@ use crate::violations::corrections::UnreadRow;
 use crate::violations::dictionary::{Dictionary, NameTable};
 use crate::violations::events::{EventReader, list_versions, original_added_ms, timed_outcomes};
 use crate::violations::facts::TextHash;
-use crate::violations::{AssessedCall, Conclusion, DAY_MS, OpenRequest, ReportItem};
+use crate::violations::{AssessedCall, Conclusion, OpenRequest, ReportItem};
 
 /// The placeholder field name for a record from a release that did not store which fields were missing.
 const UNRECORDED: &str = "(not recorded by the earlier release)";
@@ -357,7 +357,7 @@ impl Tally {
             violations_by_day: violations
                 .2
                 .into_iter()
-                .map(|(day, count)| (convert::utc_date(day * DAY_MS).to_string(), count))
+                .map(|(day, count)| (dnc_clock::utc_date(day * DAY_MS).to_string(), count))
                 .collect(),
             policy_warnings: policy_warnings.into_iter().map(|(name, count)| (name.into(), count)).collect(),
             checks: report.clear + report.listed + report.unknown,

@@ -103,7 +103,7 @@ impl ComplianceService {
         let work = async {
             let dir = convert::archive_dir(&self.cluster.snapshot().catalog, Some(tenant))?;
             let (log, behind) = self.audit.prepare_read(&dir, "violations", Instant::now() + CATCH_UP_TIMEOUT).await?;
-            let rest = ScanScope::new(&dir, convert::utc_date(from.0)..=*days.end(), Some(RecordKind::Calls));
+            let rest = ScanScope::new(&dir, dnc_clock::utc_date(from.0)..=*days.end(), Some(RecordKind::Calls));
             let (counts, mut calls) = (self.audit.archiver()?.inventory(&log).await?.records_per_day(&rest), 0);
             let next_page_day = counts.into_iter().find(|(_, count)| {
                 calls += count;
@@ -111,7 +111,7 @@ impl ComplianceService {
             });
             let last = next_page_day.and_then(|(day, _)| day.yesterday().ok()).unwrap_or(*days.end());
             let evaluation = self
-                .read_period((&log, behind), (tenant, &dir), convert::utc_date(from.0)..=last, request.default_start)
+                .read_period((&log, behind), (tenant, &dir), dnc_clock::utc_date(from.0)..=last, request.default_start)
                 .await?;
             let keep = move |earliest: &mut FirstCalls<()>, assessed: &AssessedCall| {
                 if assessed.is_in(selection) && (assessed.at_ms, assessed.record) >= from {
@@ -173,7 +173,7 @@ impl ComplianceService {
 
 fn parse_cursor(text: &str, days: &RangeInclusive<Date>) -> Result<Cursor, InvalidField> {
     let parsed = text.split_once('_').and_then(|(at_ms, record)| Some((at_ms.parse().ok()?, record.parse().ok()?)));
-    let parsed = parsed.filter(|(at_ms, _)| days.contains(&convert::utc_date(*at_ms)));
+    let parsed = parsed.filter(|(at_ms, _)| days.contains(&dnc_clock::utc_date(*at_ms)));
     parsed.ok_or_else(|| InvalidField::new("cursor", "must be the cursor returned with the previous page"))
 }
 

@@ -71,7 +71,7 @@ async fn no_deleted_file_shortens_any_result_silently() {
         .expect("recorded");
     fixture.archive_pending().await;
     fixture.build_index().await;
-    let days = convert::utc_date(now_ms() - 11 * DAY_MS)..=today();
+    let days = dnc_clock::utc_date(now_ms() - 11 * DAY_MS)..=today();
     for file in list_files(&fixture.path("archive")) {
         // Reads are logged, which replaces partial tiles.
         let Ok(bytes) = std::fs::read(&file) else { continue };
@@ -113,7 +113,7 @@ async fn a_block_deleted_with_its_key_fails_readers_even_past_its_retention() {
 async fn scan_reports_the_expiries_erasures_and_gaps_of_its_scope() {
     let fixture = fixture_with_records().await;
     let (archiver, from) =
-        (fixture.audit.archiver().expect("an archiver"), dnc_audit::convert::timestamp(now_ms() - 5 * DAY_MS));
+        (fixture.audit.archiver().expect("an archiver"), dnc_clock::timestamp_at(now_ms() - 5 * DAY_MS));
     assert_eq!(omissions(&fixture, Date::MIN).await, Omissions::default());
     let yesterday = today().yesterday().expect("a day");
     set_check_retention(&fixture, 10);
@@ -188,7 +188,7 @@ async fn an_opt_out_that_is_undone_and_promptly_entered_again_is_not_late() {
             fixture.record_checks(&[BOB]).await;
             fixture.archive_pending().await;
         }
-        let report = fixture.report(convert::utc_date(now_ms - 30 * DAY_MS)..=today()).await;
+        let report = fixture.report(dnc_clock::utc_date(now_ms - 30 * DAY_MS)..=today()).await;
         assert_eq!(report.opt_outs.expect("complete").entered_late, late);
     }
 }

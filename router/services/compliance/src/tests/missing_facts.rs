@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dnc_clock::{format_rfc3339, today};
+use dnc_clock::{HOUR_MS, format_rfc3339, today};
 use dnc_cluster::testing::SHARDS;
 use dnc_core::base::ids::{RequestId, ShardId};
 use dnc_core::catalog::audit::Actor;
@@ -32,7 +32,6 @@ use crate::period::LogCoverage;
 const HISTORIES: u64 = 150;
 /// Copy 0 is complete. The last one also lacks the records from before the log's start.
 const COPIES: u64 = 5;
-const HOUR_MS: u64 = 3_600_000;
 
 fn phone(history: u64, copy: u64) -> PhoneNumber {
     number(&format!("+1201555{:04}", 1_000 + history * COPIES + copy))
@@ -114,7 +113,7 @@ impl World {
             Address::parse(&call.state, "", "").unwrap(),
         );
         let (now, rulebook) =
-            (CheckTime { today: convert::utc_date(at_ms), ms: at_ms }, Rulebook::for_tenant(view, tenant));
+            (CheckTime { today: dnc_clock::utc_date(at_ms), ms: at_ms }, Rulebook::for_tenant(view, tenant));
         let evaluation = evaluate(
             number,
             &page.numbers[0].matches(at_ms, view.versions()),
@@ -131,7 +130,7 @@ impl World {
                 mode,
                 &location,
                 profile,
-                convert::timestamp(at_ms),
+                dnc_clock::timestamp_at(at_ms),
             ))),
             consent: Some(SharedResult::new(evaluate_consent(rulebook, mode, profile, facts, now.today))),
         };
@@ -161,7 +160,7 @@ impl World {
         if consent != "none" {
             let details =
                 dnc_proto::internal::ExemptionDetails { brand: consent, ..Default::default() }.encode_to_vec();
-            let (basis, since) = (Basis::WrittenConsent, convert::utc_date(granted_ms));
+            let (basis, since) = (Basis::WrittenConsent, dnc_clock::utc_date(granted_ms));
             let exemption = Exemption {
                 id: id.namespaced(b"consent"),
                 tenant,
@@ -228,7 +227,7 @@ impl World {
             }
         }
         if is_lost(0.3) {
-            call.called_at = convert::timestamp(self.called_ms).strftime("%FT%RZ").to_string();
+            call.called_at = dnc_clock::timestamp_at(self.called_ms).strftime("%FT%RZ").to_string();
         }
         if story.random_bool(0.9) {
             self.check(number, checked_ms, check).await;
@@ -249,7 +248,7 @@ fn kinds(report: &v1::AuditReport) -> BTreeMap<&str, &str> {
 
 #[tokio::test]
 async fn less_information_only_makes_calls_undetermined_and_all_pages_agree() {
-    let (day, mut changes) = (convert::utc_date(convert::midnight_ms(today()) - 2 * DAY_MS), BTreeSet::new());
+    let (day, mut changes) = (dnc_clock::utc_date(convert::midnight_ms(today()) - 2 * DAY_MS), BTreeSet::new());
     // Morning, afternoon and night in New Jersey.
     for (seed, hour, log_age_ms) in [(0, 14, HOUR_MS), (1, 19, 5_000), (2, 2, HOUR_MS)] {
         let called_ms = convert::midnight_ms(day) + hour * HOUR_MS + 1_830_500;

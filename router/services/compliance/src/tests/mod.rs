@@ -7,8 +7,9 @@ mod missing_facts;
 mod simulated_year;
 mod violations;
 
+use dnc_audit::convert;
 use dnc_audit::testing::*;
-use dnc_audit::{AuditExportFormat, JOB_TIMEOUT, convert};
+use dnc_audit::{AuditExportFormat, JOB_TIMEOUT};
 use dnc_clock::now_ms;
 use dnc_cluster::testing::{clear_evaluation, number};
 use dnc_core::catalog::tenant::DEFAULT_TENANT_ID;
@@ -24,7 +25,7 @@ use super::*;
 /// The content of a list version that is dated `at_ms` and covers all area codes.
 fn list_content(at_ms: u64) -> ContentSummary {
     let source = SourceFile {
-        list_date: convert::utc_date(at_ms),
+        list_date: dnc_clock::utc_date(at_ms),
         file: "all.txt".into(),
         sha256: [0; 32],
         numbers: 0,

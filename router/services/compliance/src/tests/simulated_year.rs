@@ -244,7 +244,7 @@ impl Simulation {
             id: RequestId(span.id),
             tenant: DEFAULT_TENANT_ID,
             basis: Basis::WrittenConsent,
-            since: convert::utc_date(self.now),
+            since: dnc_clock::utc_date(self.now),
             expires_ms: Some(span.until).filter(|until| *until < u64::MAX),
             granted_ms: self.now,
             details: Vec::new(),
@@ -320,7 +320,7 @@ impl Simulation {
         for undetermined in [false, true] {
             let mut request = v1::ListViolationsRequest { limit: 40, undetermined, ..Default::default() };
             loop {
-                let days = convert::utc_date(first)..=convert::utc_date(last);
+                let days = dnc_clock::utc_date(first)..=dnc_clock::utc_date(last);
                 let page = self
                     .fixture
                     .compliance()
@@ -368,9 +368,9 @@ async fn reports_of_a_random_year_match_the_model() {
         let short_periods =
             (0..6).map(|_| (sim.rng.random_range(start..sim.now), sim.rng.random_range(0..20) * DAY_MS));
         for (first, length) in short_periods.chain([(start, 366 * DAY_MS)]).collect::<Vec<_>>() {
-            let (last, days) = (first + length, convert::utc_date(first)..=convert::utc_date(first + length));
+            let (last, days) = (first + length, dnc_clock::utc_date(first)..=dnc_clock::utc_date(first + length));
             let calls: Vec<_> =
-                sim.model.calls.iter().filter(|call| days.contains(&convert::utc_date(call.at))).collect();
+                sim.model.calls.iter().filter(|call| days.contains(&dnc_clock::utc_date(call.at))).collect();
             let expected = calls.iter().map(|call| (call.at, sim.model.conclusion(call).to_owned()));
             let expected: BTreeMap<_, _> = expected.filter(|(_, kind)| kind != "clear").collect();
             assert_eq!(sim.list_findings(first, last).await, expected, "seed {seed}, {days:?}");

@@ -55,7 +55,7 @@ async fn report_calls(fixture: &AuditFixture, numbers: &[&str]) -> v1::AuditRepo
     };
     let calls = v1::ReportCallsRequest { calls: numbers.iter().map(call).collect() };
     fixture.compliance().report_calls(DEFAULT_TENANT_ID, calls, JOB_TIMEOUT).await.expect("recorded");
-    fixture.report(convert::utc_date(called_ms())..=convert::utc_date(called_ms())).await
+    fixture.report(dnc_clock::utc_date(called_ms())..=dnc_clock::utc_date(called_ms())).await
 }
 
 /// Adds an opt-out of `ANN` to its shard, without an audit record.
@@ -115,7 +115,7 @@ async fn a_check_expires_at_the_time_in_its_record() {
 async fn a_list_without_an_age_limit_makes_no_call_stale() {
     let fixture = fixture_with_history().await;
     let mut evaluation = Evaluation { valid_until_ms: None, ..listed_evaluation("partner") };
-    evaluation.evidence[0].source.as_mut().expect("a list").list_date = convert::utc_date(called_ms() - 60 * DAY_MS);
+    evaluation.evidence[0].source.as_mut().expect("a list").list_date = dnc_clock::utc_date(called_ms() - 60 * DAY_MS);
     (evaluation.verdict, evaluation.reasons) = (dnc_core::verdict::Verdict::Clear, vec![]);
     record_checks_at(&fixture.audit, DEFAULT_TENANT_ID, called_ms(), &[ANN], evaluation).await;
     let report = report_calls(&fixture, &[ANN]).await;
@@ -164,7 +164,7 @@ async fn a_backdated_opt_out_is_a_dated_amendment_in_the_report_the_export_and_t
 
     let report = report_calls(&fixture, &[BOB]).await;
     assert_eq!((report.calls, report.amendments, violations(&report)), (2, 1, vec![(ANN, "opted_out")]));
-    let (violation, day) = (&report.first_violations[0], convert::utc_date(called_ms()));
+    let (violation, day) = (&report.first_violations[0], dnc_clock::utc_date(called_ms()));
     assert_eq!((&*violation.verdict, &violation.amended_at), ("CLEAR", &format_rfc3339(actor.at_ms)));
     let export = fixture
         .compliance()
@@ -197,11 +197,11 @@ async fn federal_list_age_is_measured_at_the_call_regardless_of_max_age_and_peri
         let mut evaluation =
             Evaluation { valid_until_ms: Some(called_ms() + 50 * DAY_MS), ..clear_evaluation("federal") };
         evaluation.evidence[0].source.as_mut().expect("a list").list_date =
-            convert::utc_date(called_ms() - age_days * DAY_MS);
+            dnc_clock::utc_date(called_ms() - age_days * DAY_MS);
         record_checks_at(&fixture.audit, DEFAULT_TENANT_ID, called_ms() - 20 * DAY_MS, &[ANN], evaluation).await;
         assert_eq!(safe_harbor_states(&report_calls(&fixture, &[ANN]).await), expected);
         assert_eq!(
-            safe_harbor_states(&fixture.report(convert::utc_date(called_ms() - 25 * DAY_MS)..=today()).await),
+            safe_harbor_states(&fixture.report(dnc_clock::utc_date(called_ms() - 25 * DAY_MS)..=today()).await),
             expected
         );
     }
@@ -271,7 +271,7 @@ async fn report_counts_records_and_lists_calls_without_a_clear_check() {
         let calls = v1::ReportCallsRequest { calls: [ANN, BOB, third, fourth].map(call).into() };
         fixture.compliance().report_calls(DEFAULT_TENANT_ID, calls, JOB_TIMEOUT).await.expect("recorded");
     }
-    let day = convert::utc_date(day_start_ms).to_string();
+    let day = dnc_clock::utc_date(day_start_ms).to_string();
     let period = Some(v1::Period { start_date: day.clone(), end_date: day, days: 1 });
     let base = v1::ComplianceReport { period, total_checks: 2, ..v1::ComplianceReport::default() };
     let report = fixture
@@ -356,7 +356,7 @@ async fn an_opt_out_entered_while_the_log_was_closed_amends_an_earlier_call_on_e
     assert_eq!(violations(&report_calls(&fixture, &[ANN, BOB]).await), []);
     store_opt_out(&fixture, now_ms(), Some(called_ms() - 60_000)).await;
     let coverage = Some(period::LogCoverage { start_ms: 0, unlogged: vec![[now_ms(), now_ms() + 1]] });
-    let (service, day) = (ComplianceService { coverage, ..fixture.compliance() }, convert::utc_date(called_ms()));
+    let (service, day) = (ComplianceService { coverage, ..fixture.compliance() }, dnc_clock::utc_date(called_ms()));
     let report = ComplianceExt::report(&service, day..=day).await;
     assert_eq!((violations(&report), report.amendments), (vec![(ANN, "after_request")], 1));
     assert_eq!(report.first_violations[0].amendment_record, "");

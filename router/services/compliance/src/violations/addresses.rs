@@ -3,8 +3,9 @@
 
 use std::sync::LazyLock;
 
+use dnc_audit::convert::comma_list;
 use dnc_audit::convert::policy::{JURISDICTIONS, TIME_ZONES};
-use dnc_audit::convert::{comma_list, timestamp};
+use dnc_clock::timestamp_at;
 use dnc_core::catalog::tenant::DEFAULT_TENANT_ID;
 use dnc_core::catalog::view::View;
 use dnc_core::number::PhoneNumber;
@@ -55,6 +56,6 @@ impl CheckAddresses {
             let zones = comma_list(found.zones().iter().map(|zone| zone.name()));
             TextHash::new(&(comma_list(found.jurisdictions()) + &zones)).matches(location)
         })?;
-        Some(ProfileTable::of_hours(built_in_rules(), &found, timestamp(at_ms)))
+        Some(ProfileTable::of_hours(built_in_rules(), &found, timestamp_at(at_ms)))
     }
 }

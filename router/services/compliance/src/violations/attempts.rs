@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::LazyLock;
 
+use dnc_clock::HOUR_MS;
 use dnc_core::base::ids::RequestId;
 use dnc_core::base::scope_name::DeclaredNames;
 use dnc_core::number::PhoneNumber;
@@ -20,7 +21,6 @@ use super::readings::CallReport;
 use super::stored::StoredCall;
 use super::{TOLERANCE_MS, UndeterminedCause, ViolationKind};
 
-const HOUR_MS: u64 = 3_600_000;
 /// Limits the calls to one number that a later one is compared with.
 const MAX_CALLS: usize = 1_000;
 /// The addresses that are one known state.

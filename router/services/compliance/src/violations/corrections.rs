@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 
 use dnc_audit::archive::name::{BlockName, RecordId};
 use dnc_audit::convert::{self, detail_ms};
+use dnc_clock::DAY_MS;
 use dnc_core::base::ids::RequestId;
 use dnc_core::catalog::history::MAX_SKEW_MS;
 use dnc_core::policy::AttemptRule;
@@ -13,9 +14,9 @@ use dnc_proof::facts::{Fact, RecordContext, RecordOutcome};
 use foldhash::HashMap;
 use jiff::civil::Date;
 
+use super::TOLERANCE_MS;
 use super::events::{EventContext, StopRequest};
 use super::facts::TextHash;
-use super::{DAY_MS, TOLERANCE_MS};
 use crate::calls::RowKind;
 use crate::calls::details::{
     CALL, EXEMPTIONS_UNDONE, FILE, FIRST_NOTE_AT, FROM_REJECTS, IMPORT_ID, IMPORT_WITHDRAWN, LOG_FINISHED, LOG_STARTED,
@@ -289,7 +290,7 @@ impl Corrections {
             spans.extend((keys != [None; 2]).then(|| row.times_of_fix().map(|ms| ms / DAY_MS)));
         }
         self.rows = rows.into_iter().map(Some).collect();
-        spans.into_iter().flat_map(|[first, last]| first..=last).map(|day| convert::utc_date(day * DAY_MS)).collect()
+        spans.into_iter().flat_map(|[first, last]| first..=last).map(|day| dnc_clock::utc_date(day * DAY_MS)).collect()
     }
 
     /// Removes the rows that a block's calls fix. Redials share a number and an ID, and the logs of two dialers share lines

@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 
 use dnc_audit::archive::name::{BlockName, RecordId};
 use dnc_audit::convert::{self, detail_ms};
+use dnc_clock::HOUR_MS;
 use dnc_core::base::ids::RequestId;
 use dnc_core::catalog::Catalog;
 use dnc_core::registry::RegistryKind;
@@ -424,7 +425,6 @@ pub fn is_review(origin: &str, added_by: &str) -> bool {
 
 /// The end of a request's day or minute, if only that seems to be known. Databases export a date as its local midnight.
 pub fn latest_request_ms(requested_ms: u64) -> u64 {
-    const HOUR_MS: u64 = 3_600_000;
     let is_us_midnight = requested_ms.is_multiple_of(HOUR_MS) && (4..=8).contains(&(requested_ms / HOUR_MS % 24));
     let span_ms = match requested_ms.is_multiple_of(60_000) {
         true if is_us_midnight => 24 * HOUR_MS,

@@ -28,7 +28,7 @@ mod withdrawn;
 use std::ops::RangeInclusive;
 
 use dnc_audit::archive::name::RecordId;
-use dnc_audit::convert::timestamp;
+use dnc_clock::{DAY_MS, timestamp_at};
 use dnc_core::base::failure::InvalidField;
 use dnc_core::base::ids::RequestId;
 use dnc_proto::v1;
@@ -41,7 +41,6 @@ use self::corrections::UnreadRow;
 use self::dictionary::Dictionary;
 use self::facts::TextHash;
 
-pub const DAY_MS: u64 = 86_400_000;
 /// How long a check can count: 16 CFR 310.4(b)(3)(iv).
 pub const CHECK_VALIDITY_DAYS: u16 = 31;
 pub const CHECK_VALIDITY_MS: u64 = CHECK_VALIDITY_DAYS as u64 * DAY_MS;
@@ -158,14 +157,14 @@ impl AssessedCall {
             Conclusion::Compliant => ("", Vec::new()),
         };
         let (amended_ms, amendment) = result.amendment.unzip();
-        let amended_at = amended_ms.map(|ms| timestamp(ms).to_string()).unwrap_or_default();
+        let amended_at = amended_ms.map(|ms| timestamp_at(ms).to_string()).unwrap_or_default();
         let amendment_record =
             amendment.filter(|id| *id != events::UNLOGGED).map(|id| id.to_string()).unwrap_or_default();
         v1::Violation {
             kind: kind.into(),
             kinds: result.violations.codes(),
             phone_number: format!("+{}", self.number),
-            called_at: timestamp(self.at_ms).to_string(),
+            called_at: timestamp_at(self.at_ms).to_string(),
             call_id: self.call_id.into(),
             call_record: self.record.to_string(),
             check_record: result.check.map(|record| record.to_string()).unwrap_or_default(),

@@ -3,6 +3,7 @@
 use dnc_audit::archive::name::RecordId;
 use dnc_audit::convert::policy::*;
 use dnc_audit::convert::{self, detail_ms};
+use dnc_clock::DAY_MS;
 use dnc_core::base::ids::RequestId;
 use dnc_core::optouts::exemption::Basis;
 use dnc_core::policy::{Compliance, Consent, LineType, PolicyMode};
@@ -11,10 +12,10 @@ use dnc_proof::facts::{Fact, RecordOutcome};
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
+use super::UndeterminedCause;
 use super::attempts::StoredLimit;
 use super::facts::{ScopeHash, TextHash};
 use super::profiles::{ProfileSet, ProfileTable};
-use super::{DAY_MS, UndeterminedCause};
 use crate::calls::details::*;
 use crate::calls::verdict::is_opt_out;
 use crate::calls::{REQUIRED_FIELDS, RowKind};

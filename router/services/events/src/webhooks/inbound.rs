@@ -5,7 +5,7 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use dnc_clock::now_ms;
+use dnc_clock::{DAY_MS, now_ms};
 use dnc_cluster::shares::Account;
 use dnc_cluster::{actor, can_serve};
 use dnc_core::base::failure::{Failure, FailureKind, InvalidField};
@@ -103,7 +103,6 @@ fn classify(message: TextMessage) -> Item {
 
 /// The `requested_at` of a reply. It is empty unless the provider's time is within the past 90 days.
 fn request_time(sent_ms: Option<u64>, now_ms: u64) -> String {
-    const DAY_MS: u64 = 86_400_000;
     let sent_ms = sent_ms.filter(|ms| (now_ms.saturating_sub(90 * DAY_MS)..now_ms).contains(ms));
     // Midnight would mean that only the date is known.
     sent_ms.map(|ms| dnc_clock::format_rfc3339(ms + u64::from(ms.is_multiple_of(DAY_MS)))).unwrap_or_default()

@@ -88,6 +88,7 @@ fn abandoned_record(registry: &Registry, claim: &Claim, now_ms: u64) -> SyncReco
 
 #[cfg(test)]
 mod tests {
+    use dnc_clock::DAY_MS;
     use dnc_cluster::testing::FakeCluster;
     use dnc_core::catalog::Change;
     use dnc_core::registry::{FetchSettings, RegistryKind, Schedule, Settings};
@@ -96,7 +97,6 @@ mod tests {
 
     /// 02:00 on November 10, 2026, in New York.
     const DUE_MS: u64 = 1_794_294_000_000;
-    const DAY_MS: u64 = 24 * 3_600_000;
 
     fn scheduled_settings() -> Settings {
         Settings {

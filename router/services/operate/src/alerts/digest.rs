@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use dnc_clock::{DAY_MS, HOUR_MS};
 use dnc_proto::v1;
 use serde::{Deserialize, Serialize};
 
-const HOUR_MS: u64 = 3_600_000;
-const DAY_MS: u64 = 24 * HOUR_MS;
 /// The daily summary is due at this time in UTC, before calling hours in the US.
 const SUMMARY_AT_MS: u64 = 11 * HOUR_MS;
 /// When a critical finding is repeated. The summary repeats the others.

@@ -53,7 +53,7 @@ impl OperateApi {
         let audit =
             async { if is_cluster_wide && is_ready { self.audit.status(DEFAULT_TENANT_ID).await.ok() } else { None } };
         let gaps = async {
-            let count = is_cluster_wide.then(|| self.audit.gap_counts(dnc_clock::now_ms() - findings::DAY_MS))?;
+            let count = is_cluster_wide.then(|| self.audit.gap_counts(dnc_clock::now_ms() - dnc_clock::DAY_MS))?;
             tokio::time::timeout(std::time::Duration::from_secs(1), count).await.ok()?.ok()
         };
         let alerts = async { if is_cluster_wide { self.alerts.problems(cluster).await } else { Vec::new() } };

@@ -2,11 +2,11 @@
 //! other clusters that have data there.
 
 use dnc_backup::{BackupStatus, Damage, Integrity, ReplacedCluster, SearchObstacle};
-use dnc_clock::format_rfc3339;
+use dnc_clock::{DAY_MS, format_rfc3339};
 use dnc_diagnostic::reason;
 
 use super::Severity::{Critical, Warning};
-use super::{DAY_MS, Finding, FindingInputs};
+use super::{Finding, FindingInputs};
 
 /// The longest acceptable backup lag, which is the window of changes that would be lost with the cluster.
 const MAX_LAG_MS: u64 = 60_000;

@@ -23,7 +23,6 @@ pub use self::setup::Setup;
 
 /// The maximum number of findings in a response.
 const MAX_FINDINGS: usize = 500;
-pub const DAY_MS: u64 = 86_400_000;
 
 /// The cluster state from which findings are computed.
 pub struct FindingInputs<'a> {

@@ -2,11 +2,12 @@
 //! is the setting `audit.place`. Only cluster-wide keys see the details.
 
 use dnc_audit::archive::GapCounts;
+use dnc_clock::DAY_MS;
 use dnc_diagnostic::reason;
 use dnc_proto::v1;
 
 use super::Severity::{Critical, Info, Warning};
-use super::{DAY_MS, Finding, FindingInputs, backups};
+use super::{Finding, FindingInputs, backups};
 
 /// How long before its expiry a certificate is reported.
 const CERTIFICATE_NOTICE_MS: u64 = 7 * DAY_MS;

@@ -3,6 +3,7 @@
 //! A *rollout* enforces a registry gradually at the *gate*, the endpoint that allows or denies calls. A *parked* event
 //! was set aside because the webhook's receiver rejects it.
 
+use dnc_clock::DAY_MS;
 use dnc_core::base::ids::TenantId;
 use dnc_core::catalog::access::{KeyRecord, Permission, Principal};
 use dnc_core::catalog::tenant::{DEFAULT_TENANT_ID, Tenant};
@@ -10,7 +11,7 @@ use dnc_diagnostic::reason;
 use dnc_proto::v1;
 
 use super::Severity::{Critical, Info, Warning};
-use super::{DAY_MS, Finding, FindingInputs};
+use super::{Finding, FindingInputs};
 
 /// How long before its expiry an API key is reported.
 const KEY_NOTICE_MS: u64 = 14 * DAY_MS;

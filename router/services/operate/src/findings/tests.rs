@@ -1,6 +1,7 @@
 //! Tests of findings, the issues that `dnc doctor` reports.
 
 use dnc_backup::{Damage, Integrity};
+use dnc_clock::DAY_MS;
 use dnc_cluster::testing::{FakeCluster, activate_empty_federal_list};
 use dnc_core::base::ids::RegistryId;
 use dnc_core::catalog::Change;

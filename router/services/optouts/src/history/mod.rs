@@ -15,6 +15,7 @@ mod undo;
 
 use std::time::Duration;
 
+use dnc_clock::DAY_MS;
 use dnc_cluster::{SharedCluster, WriteError, can_serve};
 use dnc_core::base::ids::{RequestId, ShardId, TenantId};
 use dnc_core::base::release::LEVEL_6;
@@ -31,7 +32,6 @@ pub(crate) use self::records::entry_namespace;
 pub use self::undo::check_reason;
 use crate::suppress::Error;
 
-const DAY_MS: u64 = 86_400_000;
 /// How often an update of a record is tried when other routers change it too.
 const MAX_UPDATE_ATTEMPTS: usize = 4;
 

@@ -3,14 +3,14 @@
 //! A replacement withdraws only active exemptions, so it leaves no trace on one that a mistake had already ended. A
 //! bulk write that names no import may be part of a replacement too, so the latest one of each source is recorded.
 
-use dnc_clock::now_ms;
+use dnc_clock::{DAY_MS, now_ms};
 use dnc_core::base::ids::TenantId;
 use dnc_core::base::release::LEVEL_6;
 use dnc_core::optouts::undo::{Replacement, Replacements, UndoTarget, source_key};
 use dnc_core::shard::job::{Job, JobKind, JobSearch};
 use dnc_core::shard::query::{MAX_PAGE_SIZE, ShardQuery};
 
-use super::{DAY_MS, History};
+use super::History;
 use crate::suppress::{BulkItemOutcome, BulkWriteResult, Error};
 
 /// How far back an undo looks for replacements. Their records are kept at least this long.

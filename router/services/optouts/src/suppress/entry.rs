@@ -1,6 +1,7 @@
 //! Converts opt-outs between their API form and their stored form. Fields are validated here, so later code can trust
 //! them.
 
+use dnc_clock::DAY_MS;
 use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::base::ids::{ParseRequestIdError, RequestId, TenantId};
 use dnc_core::number::{NumberError, PhoneNumber};
@@ -15,7 +16,6 @@ use super::{Addition, details};
 /// The maximum `expires_in`: 100 years, which effectively means never.
 const MAX_EXPIRES_IN_SECS: u64 = 100 * 366 * 24 * 3_600;
 
-const DAY_MS: u64 = 24 * 3_600 * 1_000;
 /// A consumer's opt-out must last at least 5 years (47 CFR 64.1200(d)(6)). 1,827 days is the longest that 5 years can
 /// be.
 const MIN_DURATION_MS: u64 = 1_827 * DAY_MS;
@@ -117,8 +117,7 @@ pub fn parse_requested_at(text: &str, added_ms: u64) -> Result<Option<u64>, Inva
 
 /// Formats Unix milliseconds as an RFC 3339 time in UTC.
 pub fn format_time(ms: u64) -> String {
-    let ms = i64::try_from(ms).unwrap_or(i64::MAX);
-    Timestamp::from_millisecond(ms).unwrap_or(Timestamp::MAX).to_string()
+    dnc_clock::timestamp_at(ms).to_string()
 }
 
 /// Parses the party that requested the opt-out: the consumer (the default) or the company.

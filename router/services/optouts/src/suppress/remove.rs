@@ -9,7 +9,7 @@
 //!
 //! The *feature level* is the set of features that all cluster members support.
 
-use dnc_clock::now_ms;
+use dnc_clock::{DAY_MS, now_ms};
 use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::base::ids::{ParseRequestIdError, RequestId, TenantId};
 use dnc_core::base::release::LEVEL_5;
@@ -111,7 +111,6 @@ impl RemovalFilter {
 
 /// The latest time at which the consumer may have requested an opt-out.
 fn last_requested_ms(entry: &Suppression) -> u64 {
-    const DAY_MS: u64 = 86_400_000;
     match entry.requested_ms {
         // A verification can stand for a repeated request.
         _ if entry.verified_ms > entry.added_ms => entry.verified_ms,

@@ -63,7 +63,7 @@ impl ResultStore {
             return Err(InvalidField::new("scrub_results.key_file", "is required with scrub_results.location"));
         }
         let storage = ArchiveStorage::from_url("scrub_results.location", &options.location, remote)?;
-        let keep_ms = options.keep_days.saturating_mul(86_400_000);
+        let keep_ms = options.keep_days.saturating_mul(dnc_clock::DAY_MS);
         Ok(Some(Self { storage, keys, keep_ms, max_tenant_bytes: options.max_tenant_bytes }))
     }
 

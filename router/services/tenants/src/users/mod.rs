@@ -7,7 +7,7 @@ mod sessions;
 
 use std::sync::Arc;
 
-use dnc_clock::now_ms;
+use dnc_clock::{HOUR_MS, now_ms};
 use dnc_cluster::commit::{self, ChangeError, MAX_CONFLICT_RETRIES};
 use dnc_cluster::{SharedCluster, actor};
 use dnc_core::base::failure::InvalidField;
@@ -22,7 +22,6 @@ use dnc_proto::v1;
 pub use self::error::Error;
 use self::passwords::Passwords;
 
-const HOUR_MS: u64 = 3_600_000;
 const INVITATION_MS: u64 = 72 * HOUR_MS;
 const RESET_MS: u64 = HOUR_MS;
 const MAX_NAME_BYTES: usize = 64;

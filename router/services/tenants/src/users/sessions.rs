@@ -1,8 +1,7 @@
 //! When a user's sessions start and end. Does no I/O.
 
+use dnc_clock::HOUR_MS;
 use dnc_core::catalog::access::users::{SESSION_PREFIX, TokenRecord, User};
-
-use super::HOUR_MS;
 
 const LIFETIME_MS: u64 = 12 * HOUR_MS;
 const IDLE_MS: u64 = HOUR_MS;
