@@ -4,6 +4,7 @@
 //! A node that loses its directory creates a new incarnation and gets a new node ID, so it can never be mistaken for
 //! the owner of the lost log.
 
+use std::ops::ControlFlow;
 use std::time::Duration;
 
 use dnc_consensus::Store;
@@ -15,6 +16,7 @@ use dnc_data_dir::NODE_IDENTITY as IDENTITY_KEY;
 pub use dnc_data_dir::NodeIdentity as Identity;
 use dnc_meta_client::{CatalogCache, MetaClient, ProposeError};
 use dnc_planted::Bug;
+use dnc_retry::{RetryPolicy, retry};
 use tokio_util::sync::CancellationToken;
 
 use crate::{Error, Options};
@@ -23,7 +25,7 @@ const INCARNATION_KEY: &[u8] = b"node/incarnation";
 
 /// Timeout of one attempt to join.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
-const RETRY_DELAY: Duration = Duration::from_millis(500);
+const RETRY: RetryPolicy = RetryPolicy::fixed(Duration::from_millis(500));
 
 /// Why one attempt to join failed.
 #[derive(Debug, thiserror::Error)]
@@ -55,28 +57,32 @@ pub async fn join(
     stop: &CancellationToken,
 ) -> Result<Identity, Error> {
     let incarnation = incarnation(store, options)?;
-    loop {
-        let bootstrapped = cache.wait_for(ATTEMPT_TIMEOUT, |catalog| catalog.bootstrap.is_some()).await;
-        if let Ok(snapshot) = bootstrapped {
-            let bootstrap = snapshot.catalog.bootstrap.as_ref().expect("the wait returns only a bootstrapped catalog");
-            meta.set_cluster(bootstrap.cluster);
-            match register(options, incarnation, meta).await {
-                Ok(node) => {
-                    let identity = Identity { cluster: bootstrap.cluster, node };
-                    store.local_put_sync(IDENTITY_KEY, &codec::encode(&identity))?;
-                    return Ok(identity);
-                }
-                Err(JoinError::Rejected(CatalogRejection::OldRelease { cluster, .. })) => {
-                    return Err(ReleaseTooOldError { cluster_level: cluster }.into());
-                }
-                Err(error) => tracing::warn!(%error, "failed to join the cluster; retrying"),
-            }
-        } else {
-            tracing::info!("waiting for the meta group to bootstrap the cluster");
+    let joined = retry(RETRY, Some(stop), None, || try_join(options, incarnation, meta, cache)).await;
+    let identity = joined.map_err(|()| Error::Stopped)??;
+    store.local_put_sync(IDENTITY_KEY, &codec::encode(&identity))?;
+    Ok(identity)
+}
+
+async fn try_join(
+    options: &Options,
+    incarnation: u128,
+    meta: &MetaClient,
+    cache: &CatalogCache,
+) -> ControlFlow<Result<Identity, ReleaseTooOldError>> {
+    let Ok(snapshot) = cache.wait_for(ATTEMPT_TIMEOUT, |catalog| catalog.bootstrap.is_some()).await else {
+        tracing::info!("waiting for the meta group to bootstrap the cluster");
+        return ControlFlow::Continue(());
+    };
+    let bootstrap = snapshot.catalog.bootstrap.as_ref().expect("the wait returns only a bootstrapped catalog");
+    meta.set_cluster(bootstrap.cluster);
+    match register(options, incarnation, meta).await {
+        Ok(node) => ControlFlow::Break(Ok(Identity { cluster: bootstrap.cluster, node })),
+        Err(JoinError::Rejected(CatalogRejection::OldRelease { cluster, .. })) => {
+            ControlFlow::Break(Err(ReleaseTooOldError { cluster_level: cluster }))
         }
-        tokio::select! {
-            () = stop.cancelled() => return Err(Error::Stopped),
-            () = tokio::time::sleep(RETRY_DELAY) => {}
+        Err(error) => {
+            tracing::warn!(%error, "failed to join the cluster; retrying");
+            ControlFlow::Continue(())
         }
     }
 }
@@ -97,21 +103,21 @@ pub async fn announce(
         zone: options.zone.clone(),
         release: Release::current(),
     };
-    loop {
-        match propose(&change, &meta).await {
-            Ok(_) => return Ok(()),
-            Err(JoinError::Rejected(CatalogRejection::UnknownNode(node))) => return Err(Error::Removed(node)),
+    let attempt = || async {
+        ControlFlow::Break(match propose(&change, &meta).await {
+            Ok(_) => Ok(()),
+            Err(JoinError::Rejected(CatalogRejection::UnknownNode(node))) => Err(Error::Removed(node)),
             Err(JoinError::Rejected(CatalogRejection::OldRelease { cluster, .. })) => {
-                return Err(ReleaseTooOldError { cluster_level: cluster }.into());
+                Err(ReleaseTooOldError { cluster_level: cluster }.into())
             }
-            Err(JoinError::Propose(ProposeError::Rejected(reason))) => return Err(Error::RejectedByVoters(reason)),
-            Err(error) => tracing::debug!(%error, "failed to announce this node's addresses; retrying"),
-        }
-        tokio::select! {
-            () = stop.cancelled() => return Ok(()),
-            () = tokio::time::sleep(RETRY_DELAY) => {}
-        }
-    }
+            Err(JoinError::Propose(ProposeError::Rejected(reason))) => Err(Error::RejectedByVoters(reason)),
+            Err(error) => {
+                tracing::debug!(%error, "failed to announce this node's addresses; retrying");
+                return ControlFlow::Continue(());
+            }
+        })
+    };
+    retry(RETRY, Some(&stop), None, attempt).await.unwrap_or(Ok(()))
 }
 
 async fn register(options: &Options, incarnation: u128, meta: &MetaClient) -> Result<NodeId, JoinError> {

@@ -5,6 +5,7 @@
 //! them. And a replica that has lost Raft votes or log entries must never vote under its old ID, whereas a new ID has
 //! made no promises. Until the meta group approves, the node serves the data that it can still read.
 
+use std::ops::ControlFlow;
 use std::path::Path;
 use std::time::Duration;
 
@@ -12,15 +13,15 @@ use dnc_consensus::Host;
 use dnc_core::base::ids::NodeId;
 use dnc_core::catalog::{Catalog, CatalogRejection, Change, Decision, RepairState};
 use dnc_meta_client::{CatalogCache, MetaClient, ProposeError};
+use dnc_retry::{RetryPolicy, retry_until_done};
 use jiff::Timestamp;
 use tokio::sync::watch;
-use tokio::time::sleep;
 
 use crate::Error;
 use crate::card::NodeCard;
 
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
-const RETRY_DELAY: Duration = Duration::from_millis(500);
+const RETRY: RetryPolicy = RetryPolicy::fixed(Duration::from_millis(500));
 /// How often to log that the node is still waiting.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -98,39 +99,41 @@ pub fn quarantine(card: NodeCard, dir: &Path) -> Result<(), Error> {
 
 /// Notifies the meta group that this node replaces the one that discarded its data.
 pub async fn register_replacement(old_incarnation: u128, incarnation: u128, meta: &MetaClient) {
-    loop {
+    let attempt = || async {
         match meta.propose(&Change::RecordNodeRepair { old_incarnation, incarnation }, ATTEMPT_TIMEOUT).await {
             // The old node was already retired or replaced, so continue as an ordinary new node.
             Ok(Decision::Rejected(rejection @ (CatalogRejection::NoRepair(_) | CatalogRejection::UnknownDataDir))) => {
                 tracing::warn!(why = %rejection, "there is no corrupt node to replace; continuing as a new node");
-                return;
+                return ControlFlow::Break(());
             }
             // A retry may succeed. Without one, the old node's replicas would never be rebuilt.
             Ok(Decision::Rejected(rejection)) => {
                 tracing::warn!(why = %rejection, "failed to replace the corrupt node; retrying")
             }
-            Ok(_) => return,
+            Ok(_) => return ControlFlow::Break(()),
             Err(error) => tracing::warn!(%error, "failed to replace the corrupt node; retrying"),
         }
-        sleep(RETRY_DELAY).await;
-    }
+        ControlFlow::Continue(())
+    };
+    retry_until_done(RETRY, attempt).await
 }
 
 /// Reports corruption, retrying until the meta group has recorded it. Returns the node ID and the catalog revision of
 /// the report, or `None` if the node is no longer a member.
 async fn report_corruption(incarnation: u128, meta: &MetaClient) -> Option<(NodeId, u64)> {
-    loop {
+    let attempt = || async {
         match meta.propose(&Change::ReportCorruption { incarnation }, ATTEMPT_TIMEOUT).await {
-            Ok(Decision::Node { id, revision }) => return Some((id, revision)),
-            Ok(Decision::Rejected(CatalogRejection::UnknownDataDir)) => return None,
+            Ok(Decision::Node { id, revision }) => return ControlFlow::Break(Some((id, revision))),
+            Ok(Decision::Rejected(CatalogRejection::UnknownDataDir)) => return ControlFlow::Break(None),
             Ok(other) => tracing::error!(?other, "unexpected response to the corruption report; retrying"),
             Err(ProposeError::Rejected(reason)) => {
                 tracing::error!(why = reason, "corruption report rejected; retrying")
             }
             Err(error) => tracing::warn!(%error, "failed to report the corruption; retrying"),
         }
-        sleep(RETRY_DELAY).await;
-    }
+        ControlFlow::Continue(())
+    };
+    retry_until_done(RETRY, attempt).await
 }
 
 async fn wait_for_catalog(cache: &CatalogCache, predicate: impl Fn(&Catalog) -> bool) {

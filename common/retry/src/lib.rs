@@ -1,8 +1,17 @@
-//! The retry policy of the whole program: exponential backoff with a cap and optional jitter.
+//! How the whole program repeats work: [`retry`] repeats an operation that failed, with the delays of a
+//! [`RetryPolicy`].
 //!
-//! This crate only computes delays. The calling loop decides what is retryable, sleeps, and enforces its own deadline.
+//! The caller decides what is retryable. A loop that changes its target or its delay between attempts drives a
+//! [`Backoff`] itself. All waits use tokio's clock and only jitter is random, so the simulation stays deterministic.
+
+mod attempts;
 
 use std::time::Duration;
+
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+pub use self::attempts::{retry, retry_until_done};
 
 /// How delays between attempts grow: each is twice the previous one, up to a maximum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,6 +28,17 @@ pub struct Backoff {
     next: Duration,
 }
 
+/// Waits for `delay`. Returns false if `stop` is canceled first.
+async fn pause(delay: Duration, stop: Option<&CancellationToken>) -> bool {
+    match stop {
+        Some(stop) => stop.run_until_cancelled(sleep(delay)).await.is_some(),
+        None => {
+            sleep(delay).await;
+            true
+        }
+    }
+}
+
 // === impl RetryPolicy ===
 
 impl RetryPolicy {
@@ -32,6 +52,11 @@ impl RetryPolicy {
     /// decide every delay.
     pub const fn without_jitter(first: Duration, max: Duration) -> Self {
         Self { first, max, jitter: false }
+    }
+
+    /// The same delay before every retry.
+    pub const fn fixed(delay: Duration) -> Self {
+        Self::without_jitter(delay, delay)
     }
 
     /// Starts a retry loop.

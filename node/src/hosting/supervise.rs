@@ -5,14 +5,15 @@
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::ops::ControlFlow;
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use dnc_consensus::{Group, Host};
 use dnc_core::base::ids::{NodeId, ShardId};
 use dnc_core::catalog::Catalog;
 use dnc_meta_client::CatalogCache;
-use dnc_retry::{Backoff, RetryPolicy};
+use dnc_retry::{Backoff, RetryPolicy, retry_until_done};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -118,12 +119,16 @@ impl Supervisor {
         let voters: BTreeSet<NodeId> = catalog.shard_map.replicas(shard).iter().copied().collect();
         let has_group = catalog.rebalance.moved.contains(&shard) || group.generation() > 0;
         let is_initial_voter = !has_group && voters.contains(&self.node);
-        let mut warned = false;
-        while is_initial_voter && let Err(error) = group.initialize(voters.clone()).await {
-            if !std::mem::replace(&mut warned, true) {
+        let first_failure = Once::new();
+        let attempt = || async {
+            let Err(error) = group.initialize(voters.clone()).await else { return ControlFlow::Break(()) };
+            first_failure.call_once(|| {
                 tracing::warn!(shard = shard.0, %error, "failed to initialize the shard's Raft group; retrying");
-            }
-            sleep(INITIALIZE_RETRY_DELAY).await;
+            });
+            ControlFlow::Continue(())
+        };
+        if is_initial_voter {
+            retry_until_done(RetryPolicy::fixed(INITIALIZE_RETRY_DELAY), attempt).await;
         }
         self.hosting.mark_initialized(shard);
         std::future::pending().await

@@ -4,11 +4,13 @@
 //! Each request is validated before anything changes, and is idempotent.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
 use std::time::Duration;
 
 use dnc_consensus::{Group, GroupError, Membership, MembershipChange, NodeId};
 use dnc_core::catalog::CatalogRejection;
 use dnc_meta_client::VoterChange;
+use dnc_retry::{RetryPolicy, retry};
 use tokio::time::{Instant, sleep};
 use tracing::info;
 
@@ -146,17 +148,13 @@ impl ChangeRequest<'_> {
 
     /// Waits until no membership change is in progress, and returns the group's state.
     async fn stable_view(&self) -> Result<GroupView, VoterChangeError> {
-        let started = Instant::now();
-        loop {
+        let attempt = || async {
             let view = GroupView::capture(self.group);
-            if view.stable_voters().is_some() {
-                return Ok(view);
-            }
-            if started.elapsed() >= UNREACHABLE_AFTER {
-                return Err(VoterChangeError::Raft(GroupError::TimedOut));
-            }
-            sleep(POLL_INTERVAL / 5).await;
-        }
+            if view.stable_voters().is_some() { ControlFlow::Break(view) } else { ControlFlow::Continue(()) }
+        };
+        let deadline = Instant::now() + UNREACHABLE_AFTER;
+        let view = retry(RetryPolicy::fixed(POLL_INTERVAL / 5), None, Some(deadline), attempt).await;
+        view.map_err(|()| VoterChangeError::Raft(GroupError::TimedOut))
     }
 
     async fn commit(&self, change: MembershipChange, view: &GroupView) -> Result<(), VoterChangeError> {

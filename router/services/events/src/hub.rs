@@ -7,6 +7,7 @@
 //! an idle subscriber, and a slow one holds only one batch in memory.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -15,6 +16,7 @@ use dnc_cluster::{SharedCluster, can_serve};
 use dnc_core::base::ids::TenantId;
 use dnc_core::base::release::EVENTS_LEVEL;
 use dnc_core::catalog::CatalogRejection;
+use dnc_retry::{RetryPolicy, retry_until_done};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::JoinSet;
@@ -174,15 +176,18 @@ impl Hub {
     async fn follow(self: Arc<Self>, index: usize, feed: Feed, capacity: usize) {
         let mut head = None;
         loop {
-            let page = match head {
-                Some(_) => feed.read(&self.cluster, head, LONG_POLL_TIMEOUT, None).await,
-                None => self.read_recent(feed, capacity).await,
+            let attempt = || async {
+                let page = match head {
+                    Some(_) => feed.read(&self.cluster, head, LONG_POLL_TIMEOUT, None).await,
+                    None => self.read_recent(feed, capacity).await,
+                };
+                let Some(page) = page else {
+                    self.state.lock().rings[index].is_unresponsive = true;
+                    return ControlFlow::Continue(());
+                };
+                ControlFlow::Break(page)
             };
-            let Some(page) = page else {
-                self.state.lock().rings[index].is_unresponsive = true;
-                sleep(RETRY_DELAY).await;
-                continue;
-            };
+            let page = retry_until_done(RetryPolicy::fixed(RETRY_DELAY), attempt).await;
             let is_first = head.replace(page.end).is_none();
             self.state.lock().append_page(index, feed, page, capacity);
             if is_first {

@@ -5,6 +5,7 @@
 //! that it replaces. The receiver responds with its own. See `docs/adr/0038`.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -18,6 +19,7 @@ use dnc_cluster::SharedCluster;
 use dnc_core::base::failure::FailureKind;
 use dnc_diagnostic::reason;
 use dnc_keyring::Keyring;
+use dnc_retry::{RetryPolicy, retry_until_done};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
@@ -232,13 +234,15 @@ impl StandaloneApi {
 
     /// Never returns.
     pub(crate) async fn contact_peers(&self, dir: &ServerDir, cluster: &SharedCluster) {
-        let keys = loop {
+        let read_file = || async {
             match RecoveryFile::read(dir).await {
-                Ok(file) => break dir.peers().keys.get_or_init(|| file.backup_keys()),
+                Ok(file) => return ControlFlow::Break(file),
                 Err(error) => tracing::error!(%error, "failed to read the server's keys; retrying"),
             }
-            tokio::time::sleep(INTERVAL).await;
+            ControlFlow::Continue(())
         };
+        let file = retry_until_done(RetryPolicy::fixed(INTERVAL), read_file).await;
+        let keys = dir.peers().keys.get_or_init(move || file.backup_keys());
         loop {
             let Some(own) = self.lineage(dir, cluster).filter(|_| dir.can_have_peers()) else {
                 tokio::time::sleep(INTERVAL / 10).await;

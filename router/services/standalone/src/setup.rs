@@ -1,5 +1,6 @@
 //! The setup behind the one-time link: creating the first admin, or restoring a lost server.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,6 +18,7 @@ use dnc_core::catalog::{Change, Fence};
 use dnc_diagnostic::reason;
 use dnc_optouts::suppress::SearchRequest;
 use dnc_proto::v1;
+use dnc_retry::{RetryPolicy, retry_until_done};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
@@ -176,24 +178,28 @@ impl StandaloneApi {
         if !state.is_restoring && !state.needs_policies && !state.needs_new_log {
             return;
         }
-        while !cluster.wait_for_level(LEVEL_6).await
-            || !dnc_cluster::can_serve(&cluster.snapshot().catalog)
-            || cluster.snapshot().fence == Some(Fence::Starting)
-        {
-            tokio::time::sleep(RETRY_DELAY / 10).await;
-        }
-        // A newer recovery file takes effect only after the restart.
-        while dir.state().subdirectory == state.subdirectory
-            && let Err(Error(error)) =
-                actor::run_as("setup".into(), self.try_initialize(dir, cluster, state.is_restoring)).await
-        {
+        let poll_cluster = || async {
+            let is_ready = cluster.wait_for_level(LEVEL_6).await
+                && dnc_cluster::can_serve(&cluster.snapshot().catalog)
+                && cluster.snapshot().fence != Some(Fence::Starting);
+            if is_ready { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        };
+        retry_until_done(RetryPolicy::fixed(RETRY_DELAY / 10), poll_cluster).await;
+        let attempt = || async {
+            // A newer recovery file takes effect only after the restart.
+            if dir.state().subdirectory != state.subdirectory {
+                return ControlFlow::Break(());
+            }
+            let result = actor::run_as("setup".into(), self.try_initialize(dir, cluster, state.is_restoring)).await;
+            let Err(Error(error)) = result else { return ControlFlow::Break(()) };
             let problem = format!("the setup has not finished: {error}");
             if dir.state().problem != problem {
                 let stored = dir.update(|state| state.problem = problem).await;
                 tracing::warn!(%error, ?stored, "the setup has not finished; retrying");
             }
-            tokio::time::sleep(RETRY_DELAY).await;
-        }
+            ControlFlow::Continue(())
+        };
+        retry_until_done(RetryPolicy::fixed(RETRY_DELAY), attempt).await;
     }
 
     pub(crate) async fn restore_latest(&self, location: &str, options: v1::RestoreBackupRequest) -> Result<()> {

@@ -5,6 +5,7 @@
 //! and outlasts the mark's file. If the backup location cannot be read, the router serves.
 
 use std::collections::BTreeMap;
+use std::ops::ControlFlow;
 use std::time::Duration;
 
 use dnc_clock::now_ms;
@@ -13,6 +14,8 @@ use dnc_core::base::release::LEVEL_6;
 use dnc_core::catalog::ReplacementState::{Contested, Lifted, Stopped};
 use dnc_core::catalog::{Catalog, Change, Fence, Replacement};
 use dnc_proto::v1;
+use dnc_retry::{RetryPolicy, retry_until_done};
+use futures::FutureExt;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -101,12 +104,14 @@ fn remember(marks: &mut SeenMarks, found: impl IntoIterator<Item = (u128, Mark)>
 
 /// Calls `read` after each poll interval until it succeeds.
 async fn retry_until_read<T, E, F: Future<Output = Result<T, E>>>(mut read: impl FnMut() -> F) -> T {
-    loop {
-        sleep(POLL_INTERVAL).await;
-        if let Ok(Ok(found)) = timeout(LATE_READ_TIMEOUT, read()).await {
-            return found;
-        }
-    }
+    sleep(POLL_INTERVAL).await;
+    let attempt = || {
+        timeout(LATE_READ_TIMEOUT, read()).map(|result| match result {
+            Ok(Ok(found)) => ControlFlow::Break(found),
+            Ok(Err(_)) | Err(_) => ControlFlow::Continue(()),
+        })
+    };
+    retry_until_done(RetryPolicy::fixed(POLL_INTERVAL), attempt).await
 }
 
 impl Backups {

@@ -1,11 +1,13 @@
 //! Detects at startup whether this cluster replaces a lost one (its predecessor), and lets an operator start fresh
 //! without the predecessor's data.
 
+use std::ops::ControlFlow;
 use std::time::Duration;
 
 use dnc_cluster::{can_serve, commit, predecessor};
 use dnc_core::catalog::{Catalog, Change, Fence, PredecessorEvidence};
 use dnc_proto::v1;
+use dnc_retry::{RetryPolicy, retry_until_done};
 use futures::future::BoxFuture;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -76,19 +78,18 @@ impl Backups {
 
     /// Looks in the backup location for clusters that this one may replace, for as long as this one is unused.
     async fn find_lost_neighbors(&self) -> Vec<u128> {
-        let find = async || {
+        let find = || async {
             let store = BackupStore::open(&self.options.place, &self.list_options.sync).await?;
             neighbors::find_lost(&store, self.own_id()?).await
         };
-        let mut lost = Vec::new();
-        while self.status().is_configured && is_unused(&self.cluster.snapshot().catalog) {
+        let attempt = || async {
+            if !self.status().is_configured || !is_unused(&self.cluster.snapshot().catalog) {
+                return ControlFlow::Break(Vec::new());
+            }
             let error = match find().await {
-                Ok(found) => {
-                    lost = found;
-                    break;
-                }
+                Ok(lost) => return ControlFlow::Break(lost),
                 // The cluster is safe already, and its restore may come from another location.
-                Err(_) if self.cluster.snapshot().catalog.awaits_restore() => break,
+                Err(_) if self.cluster.snapshot().catalog.awaits_restore() => return ControlFlow::Break(Vec::new()),
                 Err(error) => error,
             };
             if self.status.lock().search_obstacle.replace(SearchObstacle::Location(error.to_string())).is_none() {
@@ -97,8 +98,9 @@ impl Backups {
                     "router is not ready: this cluster is empty, and must read its backup location to tell whether it replaces another one"
                 );
             }
-            sleep(RETRY_INTERVAL).await;
-        }
+            ControlFlow::Continue(())
+        };
+        let lost = retry_until_done(RetryPolicy::fixed(RETRY_INTERVAL), attempt).await;
         self.status.lock().search_obstacle.take_if(|obstacle| matches!(obstacle, SearchObstacle::Location(_)));
         lost
     }
@@ -127,16 +129,18 @@ impl Backups {
     /// Retries until the catalog has recorded the predecessor, then cancels `settled`. Cancels it early if the cluster
     /// is in use at a feature level that cannot record one, so that its upgrade can finish.
     async fn report_predecessor(&self, other_id: Option<u128>, clue: PredecessorEvidence, settled: &CancellationToken) {
-        while let Some(other_id) = other_id.filter(|other_id| !self.cluster.snapshot().catalog.knows_cluster(*other_id))
-        {
+        let attempt = || async {
+            let unknown_id = other_id.filter(|other_id| !self.cluster.snapshot().catalog.knows_cluster(*other_id));
+            let Some(other_id) = unknown_id else { return ControlFlow::Break(()) };
             self.wait_until(can_serve).await;
             match predecessor::report(&self.cluster, other_id, clue).await {
-                Ok(true) => break,
+                Ok(true) => return ControlFlow::Break(()),
                 Ok(false) if !is_new(&self.cluster.snapshot().catalog) => settled.cancel(),
                 Ok(false) | Err(_) => {}
             }
-            sleep(RETRY_INTERVAL).await;
-        }
+            ControlFlow::Continue(())
+        };
+        retry_until_done(RetryPolicy::fixed(RETRY_INTERVAL), attempt).await;
         settled.cancel();
     }
 

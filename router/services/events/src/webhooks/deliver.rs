@@ -12,6 +12,7 @@
 //! The *feature level* is the set of features that all cluster members support.
 
 use std::collections::VecDeque;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,13 +25,14 @@ use dnc_core::catalog::webhook::{Direction, Outbound, Webhook};
 use dnc_core::shard::cell::CellName;
 use dnc_optouts::suppress::SearchRequest;
 use dnc_proto::v1;
+use dnc_retry::{RetryPolicy, retry_until_done};
 use futures::FutureExt;
 use parking_lot::Mutex;
 use reqwest::StatusCode;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep_until};
 
 use super::dispatch::{Deliveries, DeliveryProgress, OngoingFailure, Resync, STALL_THRESHOLD};
 use super::queue::{DeliveryFailure, DeliveryQueue, OutgoingEvent};
@@ -201,21 +203,22 @@ impl DeliveryWorker {
     /// Retries the startup. After `STALL_THRESHOLD`, marks the webhook as failing until startup succeeds.
     async fn start_with_retry(delivery: &Arc<Delivery>) -> Result<Self, ExitReason> {
         let first_attempt = Instant::now();
-        loop {
+        let attempt = || async {
             let reason = match Self::start(Arc::clone(delivery)).await {
                 Err(ExitReason::Restart(reason)) => format!("{CANNOT_START_PREFIX}: {reason}"),
                 result => {
                     delivery.with_progress(|progress| {
                         progress.failing.take_if(|failing| failing.reason.starts_with(CANNOT_START_PREFIX))
                     });
-                    return result;
+                    return ControlFlow::Break(result);
                 }
             };
             if first_attempt.elapsed() >= STALL_THRESHOLD {
                 delivery.with_progress(|progress| delivery.record_failure(&mut progress.failing, &reason));
             }
-            sleep(START_RETRY_DELAY).await;
-        }
+            ControlFlow::Continue(())
+        };
+        retry_until_done(RetryPolicy::fixed(START_RETRY_DELAY), attempt).await
     }
 
     async fn start(delivery: Arc<Delivery>) -> Result<Self, ExitReason> {
