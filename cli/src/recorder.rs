@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use dnc_retry::Periodic;
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder};
 
 use crate::process_metrics::ProcessMetrics;
@@ -42,16 +43,12 @@ pub fn install(role: &'static str, data_dir: &Path) -> Result<MetricsRenderer> {
     metrics::gauge!("dnc_build_info", "version" => env!("CARGO_PKG_VERSION"), "role" => role).set(1.0);
     let upkeep = handle.clone();
     let process_metrics = ProcessMetrics::new(data_dir);
-    tokio::spawn(async move {
-        let mut ticks = tokio::time::interval(UPKEEP_INTERVAL);
-        loop {
-            ticks.tick().await;
-            upkeep.run_upkeep();
-            let process_metrics = process_metrics.clone();
-            // Await each update, so that a hung disk freezes the gauges instead of piling up threads.
-            let _ = tokio::task::spawn_blocking(move || process_metrics.update()).await;
-        }
-    });
+    tokio::spawn(Periodic::every(UPKEEP_INTERVAL).starting_now().run(move || {
+        upkeep.run_upkeep();
+        let process_metrics = process_metrics.clone();
+        // Await each update, so that a hung disk freezes the gauges instead of piling up threads.
+        async move { _ = tokio::task::spawn_blocking(move || process_metrics.update()).await }
+    }));
     Ok(Arc::new(move || strip_nan_gauges(handle.render())))
 }
 

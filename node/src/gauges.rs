@@ -5,7 +5,7 @@ use std::time::Duration;
 use dnc_consensus::{Store, StoreStats};
 use dnc_core::base::ids::NodeId;
 use dnc_meta_client::CatalogCache;
-use tokio::time::{MissedTickBehavior, interval};
+use dnc_retry::Periodic;
 use tokio_util::sync::CancellationToken;
 
 use crate::Hosting;
@@ -18,14 +18,8 @@ const EXTERNAL_GAUGES: [&str; 2] = ["dnc_node_disk_ill", "dnc_node_scrubbed_at_s
 /// Updates the gauges until the node stops. They are labeled with the node ID, because one process can run several
 /// nodes.
 pub async fn update_loop(node: NodeId, store: Store, hosting: Hosting, cache: CatalogCache, stop: CancellationToken) {
-    let mut ticks = interval(UPDATE_INTERVAL);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            _ = ticks.tick() => update(node, store.stats(), &hosting, &cache),
-        }
-    }
+    let round = || async { update(node, store.stats(), &hosting, &cache) };
+    Periodic::every(UPDATE_INTERVAL).starting_now().until(&stop).run(round).await;
 }
 
 /// Removes the gauges of a stopped node by setting them to NaN, which is not exported. The process may continue under a

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use dnc_consensus::Store;
 use dnc_core::base::ids::NodeId;
-use tokio::time::sleep;
+use dnc_retry::Periodic;
 use tokio_util::sync::CancellationToken;
 
 use crate::{ScrubOptions, clock};
@@ -18,11 +18,8 @@ pub async fn scan_loop(node: NodeId, store: Store, options: ScrubOptions, stop: 
     }
     let interval = Duration::from_secs(options.interval_s);
     // Jitter keeps nodes that started together from scanning at the same time.
-    let mut pause = interval.mul_f64(rand::random());
-    while stop.run_until_cancelled(sleep(pause)).await.is_some() {
-        pause = interval;
-        scan_once(node, &store, options.mib_per_s << 20, &stop).await;
-    }
+    let schedule = Periodic::every(interval).starting_after(interval.mul_f64(rand::random()));
+    schedule.until(&stop).run(|| scan_once(node, &store, options.mib_per_s << 20, &stop)).await;
 }
 
 async fn scan_once(node: NodeId, store: &Store, bytes_per_s: u64, stop: &CancellationToken) {

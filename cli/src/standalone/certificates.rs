@@ -6,6 +6,7 @@ use std::time::SystemTime;
 
 use anyhow::{Context, Result};
 use dnc_clock::DAY;
+use dnc_retry::Periodic;
 use dnc_standalone::write_file;
 use dnc_tls::issue::Authority;
 use dnc_tls::{Certificate, CertificateSource, PemFiles, Role, Tls, TlsMode};
@@ -54,12 +55,12 @@ impl Certificates {
     }
 
     pub async fn keep_renewed(self) {
-        loop {
-            tokio::time::sleep(DAY / 24).await;
+        let round = || async {
             if let Err(error) = tokio::task::block_in_place(|| self.renew()) {
                 tracing::error!(error = format!("{error:#}"), "failed to renew the server's certificates");
             }
-        }
+        };
+        Periodic::every(DAY / 24).run(round).await;
     }
 
     /// Loads a role's certificate, and reloads it when it changes. `public` is another certificate and key for clients,

@@ -1,10 +1,11 @@
 //! How the whole program repeats work: [`retry`] repeats an operation that failed, with the delays of a
-//! [`RetryPolicy`].
+//! [`RetryPolicy`], and [`Periodic`] runs a background task in rounds.
 //!
 //! The caller decides what is retryable. A loop that changes its target or its delay between attempts drives a
 //! [`Backoff`] itself. All waits use tokio's clock and only jitter is random, so the simulation stays deterministic.
 
 mod attempts;
+mod periodic;
 
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 pub use self::attempts::{retry, retry_until_done};
+pub use self::periodic::Periodic;
 
 /// How delays between attempts grow: each is twice the previous one, up to a maximum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use dnc_retry::Periodic;
+
 use crate::files::{LoadError, PemContents};
 use crate::material::TlsMaterial;
 use crate::{Shared, Tls, TlsMode, error_chain, plaintext};
@@ -40,11 +42,11 @@ impl Tls {
         if shared.mode == TlsMode::Permitted {
             plaintext::init_metrics();
         }
-        let mut last_failure = ReloadFailure::default();
-        loop {
-            tokio::time::sleep(POLL_INTERVAL).await;
+        let round = |mut last_failure| async move {
             shared.poll_files(&mut last_failure).await;
-        }
+            last_failure
+        };
+        Periodic::every(POLL_INTERVAL).run_with(ReloadFailure::default(), round).await;
     }
 }
 

@@ -18,7 +18,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use dnc_consensus::{Group, LogPosition, Membership, NodeId, Role};
-use tokio::time::{Instant, sleep};
+use dnc_retry::Periodic;
+use tokio::time::Instant;
 use tracing::{info, warn};
 
 use crate::bootstrap::member::voter_of;
@@ -47,37 +48,53 @@ struct GroupView {
 
 /// Promotes learners to voters whenever this voter is the leader. Never returns.
 pub(crate) async fn run(group: &Group) {
-    let mut leadership = (None, Instant::now());
-    let mut liveness = LivenessTracker::default();
-    loop {
-        sleep(POLL_INTERVAL).await;
-        let status = group.status();
-        let term = (status.role == Role::Leader).then_some(status.term);
-        if leadership.0 != term {
-            leadership = (term, Instant::now());
-            liveness = LivenessTracker::default();
-            if let Some(term) = term {
-                info!(voter = status.leader.map(voter_of), term, "elected leader of the meta group");
-            }
+    let round = |mut tenure: Tenure| async move {
+        maintain_membership(group, &mut tenure).await;
+        tenure
+    };
+    Periodic::every(POLL_INTERVAL).run_with(Tenure::starting_now(None), round).await;
+}
+
+/// What this voter has observed since it last became or stopped being the leader.
+struct Tenure {
+    /// `None` while this voter is not the leader.
+    term: Option<u64>,
+    started: Instant,
+    liveness: LivenessTracker,
+}
+
+impl Tenure {
+    fn starting_now(term: Option<u64>) -> Self {
+        Self { term, started: Instant::now(), liveness: LivenessTracker::default() }
+    }
+}
+
+async fn maintain_membership(group: &Group, tenure: &mut Tenure) {
+    let status = group.status();
+    let term = (status.role == Role::Leader).then_some(status.term);
+    if tenure.term != term {
+        *tenure = Tenure::starting_now(term);
+        if let Some(term) = term {
+            info!(voter = status.leader.map(voter_of), term, "elected leader of the meta group");
         }
-        // A new leader has not heard from all live members yet.
-        if term.is_none() || leadership.1.elapsed() < UNREACHABLE_AFTER {
-            continue;
-        }
-        let view = GroupView::capture(group);
-        let LivenessChanges { down, recovered } =
-            liveness.update(view.unreachable_voters(), |member| view.members.voters().contains(&member));
-        for member in down {
-            warn!(voter = voter_of(member), "meta voter is unreachable");
-        }
-        for member in recovered {
-            info!(voter = voter_of(member), "meta voter is reachable again");
-        }
-        let Some(change) = next::next_change(&view) else { continue };
-        match group.change_membership(change.clone(), view.membership_at, MEMBERSHIP_CHANGE_TIMEOUT).await {
-            Ok(_) => info!(?change, "meta group membership changed"),
-            Err(error) => warn!(?change, %error, "failed to change the meta group membership"),
-        }
+    }
+    // A new leader has not heard from all live members yet.
+    if term.is_none() || tenure.started.elapsed() < UNREACHABLE_AFTER {
+        return;
+    }
+    let view = GroupView::capture(group);
+    let LivenessChanges { down, recovered } =
+        tenure.liveness.update(view.unreachable_voters(), |member| view.members.voters().contains(&member));
+    for member in down {
+        warn!(voter = voter_of(member), "meta voter is unreachable");
+    }
+    for member in recovered {
+        info!(voter = voter_of(member), "meta voter is reachable again");
+    }
+    let Some(change) = next::next_change(&view) else { return };
+    match group.change_membership(change.clone(), view.membership_at, MEMBERSHIP_CHANGE_TIMEOUT).await {
+        Ok(_) => info!(?change, "meta group membership changed"),
+        Err(error) => warn!(?change, %error, "failed to change the meta group membership"),
     }
 }
 

@@ -13,10 +13,11 @@ use std::time::Duration;
 use dnc_core::base::ids::{RequestId, ShardId, TenantId};
 use dnc_core::shard::command::{ShardCommand, ShardReply};
 use dnc_core::shard::counts::Counts;
+use dnc_retry::Periodic;
 use futures::StreamExt;
 use jiff::civil::{Date, date};
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
@@ -76,13 +77,8 @@ impl CheckCounters {
 
     /// Flushes every few seconds until `stop` is canceled. Later counts need a final [`CheckCounters::flush`].
     pub async fn run(self, cluster: SharedCluster, stop: CancellationToken) {
-        let flush_loop = async {
-            loop {
-                sleep(FLUSH_INTERVAL).await;
-                self.flush(&cluster, Instant::now() + FLUSH_TIMEOUT).await;
-            }
-        };
-        let _: Option<()> = stop.run_until_cancelled(flush_loop).await;
+        let round = || async { _ = self.flush(&cluster, Instant::now() + FLUSH_TIMEOUT).await };
+        stop.run_until_cancelled(Periodic::every(FLUSH_INTERVAL).run(round)).await;
     }
 
     /// Writes the pending counts. Returns whether all of them are confirmed.

@@ -11,6 +11,7 @@ mod settings;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
+use dnc_retry::Periodic;
 use dnc_tls::{Certificate, Tls, TlsMode};
 use serde::Serialize;
 use tracing::warn;
@@ -109,24 +110,31 @@ fn spawn_monitors(tls: &Tls, label: &'static str) {
 
 /// Keeps the expiry gauges current for the certificates in use, and removes those of replaced ones.
 async fn export_expiry(tls: Tls, label: &'static str) {
-    let mut exported = Vec::new();
-    loop {
-        let (own, authorities) = tls.certificates();
-        let own = own.iter().map(|certificate| (label, certificate));
-        let all = own.chain(authorities.iter().map(|certificate| ("ca", certificate)));
-        let current: Vec<(&str, String, f64)> =
-            all.map(|(kind, cert)| (kind, expiry_date(cert), seconds_to_expiry(cert))).collect();
-        for (kind, expiry) in std::mem::take(&mut exported) {
-            if !current.iter().any(|(cert_kind, date, _)| (*cert_kind, date) == (kind, &expiry)) {
-                set_expiry_gauge(kind, expiry, f64::NAN);
-            }
+    let round = |exported| std::future::ready(update_expiry_gauges(&tls, label, exported));
+    Periodic::every(GAUGE_INTERVAL).starting_now().run_with(Vec::new(), round).await;
+}
+
+/// Takes the kinds and expiry dates that were exported so far, and returns the current ones.
+fn update_expiry_gauges(
+    tls: &Tls,
+    label: &'static str,
+    mut exported: Vec<(&'static str, String)>,
+) -> Vec<(&'static str, String)> {
+    let (own, authorities) = tls.certificates();
+    let own = own.iter().map(|certificate| (label, certificate));
+    let all = own.chain(authorities.iter().map(|certificate| ("ca", certificate)));
+    let current: Vec<(&str, String, f64)> =
+        all.map(|(kind, cert)| (kind, expiry_date(cert), seconds_to_expiry(cert))).collect();
+    for (kind, expiry) in std::mem::take(&mut exported) {
+        if !current.iter().any(|(cert_kind, date, _)| (*cert_kind, date) == (kind, &expiry)) {
+            set_expiry_gauge(kind, expiry, f64::NAN);
         }
-        for (kind, expiry, remaining) in current {
-            set_expiry_gauge(kind, expiry.clone(), remaining);
-            exported.push((kind, expiry));
-        }
-        tokio::time::sleep(GAUGE_INTERVAL).await;
     }
+    for (kind, expiry, remaining) in current {
+        set_expiry_gauge(kind, expiry.clone(), remaining);
+        exported.push((kind, expiry));
+    }
+    exported
 }
 
 fn set_expiry_gauge(kind: &'static str, expiry: String, seconds: f64) {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use dnc_clock::now_ms;
 use dnc_core::catalog::ReplacementState::Contested;
+use dnc_retry::Periodic;
 use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -49,16 +50,13 @@ impl ContinuousBackup {
     pub fn run(mut self) -> BoxFuture<'static, Self> {
         Box::pin(async move {
             let backups = &self.backups.clone();
-            let export_metrics = async {
-                loop {
-                    let status = backups.status();
-                    telemetry::set_backup_lag(status.lag_ms(now_ms()), status.is_unrestorable());
-                    let successors = backups.cluster.snapshot().catalog.successors_in(Contested).count();
-                    let predecessors = status.replaced.values().filter(|old| old.is_serving || old.missing_changes > 0);
-                    telemetry::set_replacement_conflicts(successors + predecessors.count());
-                    sleep(METRICS_INTERVAL).await;
-                }
-            };
+            let export_metrics = Periodic::every(METRICS_INTERVAL).starting_now().run(|| async {
+                let status = backups.status();
+                telemetry::set_backup_lag(status.lag_ms(now_ms()), status.is_unrestorable());
+                let successors = backups.cluster.snapshot().catalog.successors_in(Contested).count();
+                let predecessors = status.replaced.values().filter(|old| old.is_serving || old.missing_changes > 0);
+                telemetry::set_replacement_conflicts(successors + predecessors.count());
+            });
             if backups.status().is_configured {
                 let tasks = async {
                     tokio::join!(

@@ -9,6 +9,7 @@ use dnc_core::catalog::{Change, UnconfirmedRecovery};
 use dnc_core::registry::Registry;
 use dnc_core::shard::record::Record;
 use dnc_lists::import::{self, StagingVersion};
+use dnc_retry::Periodic;
 
 use crate::change_log::{ChangeLog, Replay, RestoreTarget};
 use crate::lines::NameMap;
@@ -21,19 +22,18 @@ const RETRY_DELAY: Duration = Duration::from_secs(3);
 impl Backups {
     /// Replays the log after each recovery, with retries until it succeeds or the recovery is confirmed. Never returns.
     pub(crate) async fn replay_after_recoveries(&self) {
-        loop {
-            self.wait_until(|catalog| catalog.recoveries.awaiting_replay().is_some()).await;
-            let Some(recovery) = self.cluster.snapshot().catalog.recoveries.awaiting_replay().cloned() else {
-                continue;
-            };
-            let error = claim::run(&self.cluster, self.replay(&recovery)).await.and_then(Result::err);
-            let problem = error.as_ref().map(Error::to_string);
-            if std::mem::replace(&mut self.status.lock().replay_problem, problem.clone()) != problem
-                && let Some(error) = error
-            {
-                tracing::warn!(why = %error, "failed to replay the change log on the recovered shards; retrying");
-            }
-            tokio::time::sleep(RETRY_DELAY).await;
+        Periodic::every(RETRY_DELAY).starting_now().run(|| self.replay_next_recovery()).await;
+    }
+
+    async fn replay_next_recovery(&self) {
+        self.wait_until(|catalog| catalog.recoveries.awaiting_replay().is_some()).await;
+        let Some(recovery) = self.cluster.snapshot().catalog.recoveries.awaiting_replay().cloned() else { return };
+        let error = claim::run(&self.cluster, self.replay(&recovery)).await.and_then(Result::err);
+        let problem = error.as_ref().map(Error::to_string);
+        if std::mem::replace(&mut self.status.lock().replay_problem, problem.clone()) != problem
+            && let Some(error) = error
+        {
+            tracing::warn!(why = %error, "failed to replay the change log on the recovered shards; retrying");
         }
     }
 

@@ -50,7 +50,8 @@ use dnc_core::number::PhoneNumber;
 use dnc_meta_client::CatalogSnapshot;
 use dnc_proto::v1;
 use dnc_proto::v1::explain_request::What;
-use tokio::time::{Instant, sleep};
+use dnc_retry::Periodic;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 pub use self::alerts::Alerts;
@@ -218,13 +219,10 @@ impl ClusterAdmin {
     /// Updates the zone metrics periodically until `stop` is canceled. They do not depend on the router's readiness, so
     /// it is passed as `true`.
     pub async fn update_zone_metrics(self, stop: CancellationToken) {
-        let update_loop = async {
-            loop {
-                sleep(ZONE_METRICS_INTERVAL).await;
-                telemetry::record_zones(self.status(/* is_router_ready */ true).await.zone_tolerance.as_ref());
-            }
+        let round = || async {
+            telemetry::record_zones(self.status(/* is_router_ready */ true).await.zone_tolerance.as_ref());
         };
-        let _: Option<()> = stop.run_until_cancelled(update_loop).await;
+        stop.run_until_cancelled(Periodic::every(ZONE_METRICS_INTERVAL).run(round)).await;
     }
 
     /// Returns the current state of every node.

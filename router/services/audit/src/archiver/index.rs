@@ -10,9 +10,9 @@ use dnc_clock as clock;
 use dnc_proof::block::BlockNumbers;
 use dnc_proof::index::{MAX_BLOCKS, SegmentBuilder};
 use dnc_proto::v1::AuditIndex;
+use dnc_retry::Periodic;
 use futures::{StreamExt, stream};
 use jiff::civil::Date;
-use tokio::time::sleep;
 
 use super::Archiver;
 use super::gather::FULL_BLOCK_RECORDS;
@@ -96,15 +96,15 @@ impl Archiver {
 
     /// Indexes in the background, on the router that archives.
     pub(super) async fn index_loop(self: &Arc<Self>) {
-        let mut indexed = HashMap::new();
-        loop {
-            sleep(4 * self.interval).await;
+        let round = |mut indexed| async move {
             if LogHead::read(&self.cluster).await.is_ok_and(|head| head.archiver_id == self.id)
                 && let Err(error) = self.index_changed_tenants(&mut indexed).await
             {
                 tracing::warn!(why = %error, "failed to index the audit archive; searches by number read more blocks");
             }
-        }
+            indexed
+        };
+        Periodic::every(4 * self.interval).run_with(HashMap::new(), round).await;
     }
 
     /// Indexes each tenant whose version or date differs from its last indexing, as recorded in `indexed`.

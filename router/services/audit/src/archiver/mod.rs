@@ -25,9 +25,9 @@ use dnc_diagnostic::{Diagnose, Diagnostic};
 use dnc_proof::checkpoint::Checkpoint;
 use dnc_proof::entry::LogEvent;
 use dnc_remote::SyncOptions;
-use dnc_retry::RetryPolicy;
+use dnc_retry::{Periodic, RetryPolicy};
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use self::head::LogHead;
 use self::priority::Priority;
@@ -168,32 +168,35 @@ impl Archiver {
     }
 
     async fn witness_loop(&self) {
-        let mut signed_size = None;
-        while !self.witnesses.is_empty() {
-            sleep(self.interval).await;
-            let Ok(log) = self.read_log().await else { continue };
-            if signed_size == Some(log.size()) {
-                continue;
-            }
-            let (checkpoint, missing) = self.cosign(&log).await;
-            if missing.len() < self.witnesses.len() {
-                let written = self.archive.storage.write(WITNESSED_FILE, checkpoint.to_string().into()).await;
-                signed_size = (written.is_ok() && missing.is_empty()).then(|| log.size());
-            }
+        if !self.witnesses.is_empty() {
+            Periodic::every(self.interval).run_with(None, |signed_size| self.witness_round(signed_size)).await;
         }
     }
 
+    /// Takes and returns the size of the log that all witnesses have signed.
+    async fn witness_round(&self, signed_size: Option<u64>) -> Option<u64> {
+        let Ok(log) = self.read_log().await else { return signed_size };
+        if signed_size == Some(log.size()) {
+            return signed_size;
+        }
+        let (checkpoint, missing) = self.cosign(&log).await;
+        if missing.len() >= self.witnesses.len() {
+            return signed_size;
+        }
+        let written = self.archive.storage.write(WITNESSED_FILE, checkpoint.to_string().into()).await;
+        (written.is_ok() && missing.is_empty()).then(|| log.size())
+    }
+
     async fn expiry_loop(self: &Arc<Self>) {
-        sleep(2 * self.interval).await;
-        loop {
+        let round = || async {
             // If no log is open, the archive loop reports that once it is a problem.
             if let Err(error) = self.expire(now_ms()).await
                 && self.cluster.snapshot().catalog.audit.log.is_some()
             {
                 tracing::warn!(why = %error, "failed to delete expired audit records");
             }
-            sleep(EXPIRY_INTERVAL).await;
-        }
+        };
+        Periodic::every(EXPIRY_INTERVAL).starting_after(2 * self.interval).run(round).await;
     }
 
     /// Reads the log at the archive's current checkpoint.

@@ -10,8 +10,9 @@ use dnc_clock::now_ms;
 use dnc_cluster::{SharedCluster, cells};
 use dnc_core::base::release::LEVEL_6;
 use dnc_core::shard::cell::CellName;
+use dnc_retry::Periodic;
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 const PROBE_INTERVAL: Duration = Duration::from_secs(3);
 /// A longer time between two successful probes is a break. A restore infers a replacement only after a longer one.
@@ -50,7 +51,7 @@ impl Continuity {
     /// Probes the cluster, and vouches for it while it has served since before `contested_ms`, the time of the earliest
     /// inferred mark. Never returns.
     pub async fn run(&self, cluster: &SharedCluster, contested_ms: impl Fn() -> Option<u64>) {
-        loop {
+        let round = || async {
             let catalog = &cluster.snapshot().catalog;
             // Any cell serves as a probe, and older nodes know only some.
             let cell = if catalog.level >= LEVEL_6 { CellName::UnbrokenService } else { CellName::AuditHead };
@@ -62,8 +63,8 @@ impl Continuity {
                     let _ = cells::compare_and_swap(cluster, cell, version, &rand::random::<u64>()).await;
                 }
             }
-            sleep(PROBE_INTERVAL).await;
-        }
+        };
+        Periodic::every(PROBE_INTERVAL).starting_now().run(round).await;
     }
 
     fn record_probe(&self, cell_version: Option<u64>, now_ms: u64) {

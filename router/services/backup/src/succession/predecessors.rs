@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use dnc_core::catalog::{Catalog, RestoreKind};
 use dnc_diagnostic::{Diagnose, Diagnostic};
-use tokio::time::{Instant, sleep};
+use dnc_retry::Periodic;
+use tokio::time::Instant;
 
 use crate::change_log::{ChangeLog, Checkpoint, Head};
 use crate::store::BackupStore;
@@ -27,8 +28,7 @@ fn missing_changes(catalog: &Catalog, id: u128, head: &Head) -> u64 {
 impl Backups {
     /// Keeps the marks in this router's location, and `replaced` in [`Self::status`], up to date. Never returns.
     pub(crate) async fn watch_replaced_clusters(&self) {
-        let mut sightings = Sightings::new();
-        loop {
+        let round = |mut sightings: Sightings| async move {
             self.wait_until(|catalog| !catalog.predecessors.kinds.is_empty()).await;
             let mut replaced = BTreeMap::new();
             for id in self.cluster.snapshot().catalog.watched_predecessors() {
@@ -39,8 +39,9 @@ impl Backups {
                 replaced.extend(observed.map(|cluster| (id, cluster)));
             }
             self.status.lock().replaced = replaced;
-            sleep(POLL_INTERVAL).await;
-        }
+            sightings
+        };
+        Periodic::every(POLL_INTERVAL).starting_now().run_with(Sightings::new(), round).await;
     }
 
     /// Returns `None` if the cluster has no change log in this router's location.

@@ -14,9 +14,9 @@ use dnc_core::catalog::Catalog;
 use dnc_core::catalog::webhook::Direction;
 use dnc_core::registry::MAX_NAME_LEN;
 use dnc_core::shard::cell::CellName;
+use dnc_retry::Periodic;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::Webhooks;
@@ -102,10 +102,10 @@ impl Webhooks {
     /// Periodically flushes this router's inbound activity until `stop` is canceled. The cell exists from feature
     /// level 5.
     pub async fn run_activity_flusher(self, stop: CancellationToken) {
-        while stop.run_until_cancelled(sleep(FLUSH_INTERVAL)).await.is_some() {
+        let round = || async {
             let snapshot = self.cluster.snapshot();
             if !can_serve(&snapshot.catalog) || snapshot.catalog.level < LEVEL_5 {
-                continue;
+                return;
             }
             let unresolved = std::mem::take(&mut *self.activity.unresolved.lock());
             unresolved.into_iter().for_each(|((tenant, name), activity)| {
@@ -118,7 +118,8 @@ impl Webhooks {
                 let mut buffered = self.activity.by_id.lock();
                 pending.iter().for_each(|(id, activity)| buffered.entry(*id).or_default().merge(activity));
             }
-        }
+        };
+        Periodic::every(FLUSH_INTERVAL).until(&stop).run(round).await;
     }
 
     async fn flush_activity(&self, catalog: &Catalog, pending: &Activities) -> bool {

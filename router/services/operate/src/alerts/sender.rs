@@ -8,6 +8,7 @@ use dnc_clock::now_ms;
 use dnc_cluster::{SharedCluster, actor, can_serve, cells};
 use dnc_core::catalog::access::Principal;
 use dnc_core::shard::cell::CellName;
+use dnc_retry::Periodic;
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
@@ -63,10 +64,12 @@ impl Alerts {
 
 impl OperateApi {
     pub(crate) async fn send_alerts(self, cluster: SharedCluster, stop: CancellationToken) {
-        let mut sender = Sender { api: self, cluster, state: None, previous: None };
-        while stop.run_until_cancelled(tokio::time::sleep(ROUND_INTERVAL)).await.is_some() {
-            stop.run_until_cancelled(sender.round()).await;
-        }
+        let sender = Sender { api: self, cluster, state: None, previous: None };
+        let rounds = Periodic::every(ROUND_INTERVAL).run_with(sender, |mut sender| async move {
+            sender.round().await;
+            sender
+        });
+        stop.run_until_cancelled(rounds).await;
     }
 }
 

@@ -6,6 +6,7 @@ use dnc_cluster::{SharedCluster, can_serve, commit};
 use dnc_core::base::ids::TenantId;
 use dnc_core::catalog::Change;
 use dnc_optouts::ErasableFiles;
+use dnc_retry::Periodic;
 use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
@@ -36,11 +37,12 @@ impl ResultStore {
 
     /// Periodically deletes expired results, and those that an interrupted erasure or scrub left behind.
     pub(crate) async fn run_sweeper(self, cluster: SharedCluster, stop: CancellationToken) {
-        while stop.run_until_cancelled(tokio::time::sleep(SWEEP_INTERVAL)).await.is_some() {
-            if let Some(Err(error)) = stop.run_until_cancelled(self.sweep(&cluster)).await {
+        let round = || async {
+            if let Err(error) = self.sweep(&cluster).await {
                 tracing::warn!(%error, "cannot delete expired scrub results");
             }
-        }
+        };
+        stop.run_until_cancelled(Periodic::every(SWEEP_INTERVAL).run(round)).await;
     }
 
     async fn sweep(&self, cluster: &SharedCluster) -> Result<(), StoreError> {
