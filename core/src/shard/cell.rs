@@ -20,7 +20,7 @@ pub enum CellName {
     DeliveryLog(RequestId),
     /// The last message and the last rejection of each inbound webhook.
     InboundActivity,
-    /// The claim of the router that is creating a scheduled backup or replaying the change log.
+    /// The lease of the router that is creating a scheduled backup or replaying the change log.
     BackupStart,
     /// Advanced by the routers that have served without a break since before an inferred replacement mark. Needs feature
     /// level 6.

@@ -20,12 +20,12 @@ mod blocks;
 mod catalog;
 mod change_log;
 mod choose;
-mod claim;
 mod continuous;
 mod create;
 mod error;
 mod inspect;
 mod integrity;
+mod job_lease;
 mod keys;
 mod late_exemptions;
 mod lines;
@@ -49,6 +49,7 @@ use std::time::Duration;
 
 use dnc_clock as clock;
 use dnc_cluster::SharedCluster;
+use dnc_cluster::lease::VersionWatch;
 use dnc_core::catalog::Catalog;
 use dnc_core::catalog::access::{Principal, Role};
 use dnc_proto::v1;
@@ -84,6 +85,8 @@ pub struct Backups {
     status: Arc<Mutex<BackupStatus>>,
     /// Notifies the scheduler that the change log needs a full backup.
     needs_backup: Arc<Notify>,
+    /// Measures the age of the lease on scheduled backups and replays.
+    job_lease_watch: VersionWatch,
     /// Requests an integrity check.
     needs_check: Arc<Notify>,
     /// When the last finished integrity check started.
@@ -114,6 +117,7 @@ impl Backups {
             operation_slot: Arc::new(Semaphore::new(1)),
             status,
             needs_backup: Arc::default(),
+            job_lease_watch: VersionWatch::default(),
             needs_check: Arc::default(),
             checks_finished: watch::Sender::default(),
             needs_fence_update: Arc::default(),

@@ -12,10 +12,11 @@ use dnc_lists::import::{self, StagingVersion};
 use dnc_retry::Periodic;
 
 use crate::change_log::{ChangeLog, Replay, RestoreTarget};
+use crate::job_lease::JobLease;
 use crate::lines::NameMap;
 use crate::shard_loader::{ENTRY_TABLES, ShardLoader};
 use crate::store::BackupStore;
-use crate::{Backups, Error, Manifest, Progress, claim, plan, verify};
+use crate::{Backups, Error, Manifest, Progress, plan, verify};
 
 const RETRY_DELAY: Duration = Duration::from_secs(3);
 
@@ -27,8 +28,9 @@ impl Backups {
 
     async fn replay_next_recovery(&self) {
         self.wait_until(|catalog| catalog.recoveries.awaiting_replay().is_some()).await;
+        let lease = JobLease::read(&self.cluster, &self.job_lease_watch).await;
         let Some(recovery) = self.cluster.snapshot().catalog.recoveries.awaiting_replay().cloned() else { return };
-        let error = claim::run(&self.cluster, self.replay(&recovery)).await.and_then(Result::err);
+        let error = lease.run(Box::pin(self.replay(&recovery))).await.and_then(Result::err);
         let problem = error.as_ref().map(Error::to_string);
         if std::mem::replace(&mut self.status.lock().replay_problem, problem.clone()) != problem
             && let Some(error) = error

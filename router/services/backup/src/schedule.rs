@@ -1,7 +1,7 @@
 //! Scheduled backups and their retention.
 //!
 //! When a backup is due, each router with the same settings checks the location after a random delay, and the one that
-//! gets the [`claim`] creates it. Below feature level 5 there is neither a claim nor a change log, so a router that sees
+//! gets the [`JobLease`] creates it. Below feature level 5 there is neither a lease nor a change log, so a router that sees
 //! an incomplete backup waits for it, and a tie creates an extra backup.
 //!
 //! A backup is also created immediately if the newest one is damaged or missing. Only a backup that the schedule called
@@ -26,8 +26,9 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::change_log::ChangeLog;
+use super::job_lease::{self, JobLease};
 use super::store::BackupStore;
-use super::{Backups, Error, Integrity, Manifest, Progress, claim, create, verify};
+use super::{Backups, Error, Integrity, Manifest, Progress, create, verify};
 use crate::telemetry;
 
 /// The maximum random delay before a router checks whether a backup is due.
@@ -152,9 +153,12 @@ impl Backups {
             let has_change_log = self.cluster.wait_for_level(LEVEL_5).await;
             let store = BackupStore::open_writable(&self.options.place, &self.list_options.sync).await?;
             let store = store.with_keys(&self.options).await?;
-            Ok::<_, Error>((self.next_due(&store, schedule, has_change_log).await?, store, has_change_log))
+            let lease =
+                if has_change_log { Some(JobLease::read(&self.cluster, &self.job_lease_watch).await) } else { None };
+            Ok::<_, Error>((self.next_due(&store, schedule, has_change_log).await?, store, lease))
         };
-        let (due, store, has_change_log) = self.stop.run_until_cancelled(scan).await.ok_or(Error::ShuttingDown)??;
+        let (due, store, lease) = self.stop.run_until_cancelled(scan).await.ok_or(Error::ShuttingDown)??;
+        let has_change_log = lease.is_some();
         match due {
             Due::At(due_ms) if due_ms > now_ms() => return Ok(due_ms),
             Due::Now { is_repair: true } if !repairs.time_until_next().is_zero() => {
@@ -162,11 +166,11 @@ impl Backups {
             }
             _ => {}
         }
-        let created = match has_change_log {
-            true => claim::run(&self.cluster, self.create_scheduled(&store)).await,
-            false => Some(self.create_scheduled(&store).await),
+        let created = match lease {
+            Some(lease) => lease.run(self.create_scheduled(&store)).await,
+            None => Some(self.create_scheduled(&store).await),
         };
-        let Some(()) = created.transpose()? else { return Ok(now_ms() + claim::CLAIM_MS) };
+        let Some(()) = created.transpose()? else { return Ok(now_ms() + job_lease::DURATION_MS) };
         self.needs_check.notify_one();
         match due {
             Due::Now { is_repair: false } => {}
@@ -194,7 +198,7 @@ impl Backups {
             telemetry::set_backup_due(next_scheduled_ms(schedule, last_ms));
         }
         if !has_change_log {
-            return Ok(Due::At(next_due_without_claim(schedule, last_ms, &incomplete, now_ms())));
+            return Ok(Due::At(next_due_without_lease(schedule, last_ms, &incomplete, now_ms())));
         }
         let gap = ChangeLog::new(store, &cluster_id).head().await?.and_then(|head| head.gap);
         let is_continued = |newest: &&Manifest| {
@@ -272,7 +276,7 @@ fn can_back_up(catalog: &Catalog) -> bool {
 
 /// Returns the first scheduled time after the last backup started, or now if there is none. An incomplete backup counts,
 /// regardless of its cluster, until it is too old to be still in progress.
-fn next_due_without_claim(schedule: &Schedule, last_ms: Option<u64>, incomplete: &[String], now_ms: u64) -> u64 {
+fn next_due_without_lease(schedule: &Schedule, last_ms: Option<u64>, incomplete: &[String], now_ms: u64) -> u64 {
     let is_running = |started: &u64| now_ms.abs_diff(*started) < SCHEDULED_BACKUP_TIMEOUT.as_millis() as u64;
     let in_progress = incomplete.iter().filter_map(|name| parse_start_ms(name)).filter(is_running).max();
     last_ms.map_or(now_ms, |last_ms| next_scheduled_ms(schedule, last_ms.max(in_progress.unwrap_or(0))))
@@ -303,16 +307,16 @@ mod tests {
     fn one_backup_is_due_per_scheduled_time() {
         let schedule = Schedule::parse("0 2 * * *", "UTC").expect("a schedule");
         let (now, last) = (ms("2026-12-20T02:00:30Z"), Some(ms("2026-12-19T02:00:01Z")));
-        assert_eq!(next_due_without_claim(&schedule, last, &[], now), ms("2026-12-20T02:00:00Z"));
+        assert_eq!(next_due_without_lease(&schedule, last, &[], now), ms("2026-12-20T02:00:00Z"));
         let incomplete = ["20261220T020005Z-0123abcd".to_owned()];
         assert_eq!(
-            next_due_without_claim(&schedule, last, &incomplete, now),
+            next_due_without_lease(&schedule, last, &incomplete, now),
             ms("2026-12-21T02:00:00Z"),
             "a backup is in progress"
         );
         let later = now + SCHEDULED_BACKUP_TIMEOUT.as_millis() as u64;
         assert_eq!(
-            next_due_without_claim(&schedule, last, &incomplete, later),
+            next_due_without_lease(&schedule, last, &incomplete, later),
             ms("2026-12-20T02:00:00Z"),
             "the backup was interrupted"
         );

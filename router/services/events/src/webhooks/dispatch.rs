@@ -5,8 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use dnc_cluster::cells;
-use dnc_cluster::lease::{Lease, LeaseStatus};
+use dnc_cluster::lease::{CellLease, LeaseReading, LeaseRecord, LeaseStatus};
 use dnc_core::base::ids::{RequestId, TenantId};
 use dnc_core::catalog::Catalog;
 use dnc_core::catalog::webhook::{Direction, Outbound, Webhook};
@@ -113,6 +112,18 @@ fn update_metrics(active: &[&DeliveryProgress], paused: usize) {
 
 // === impl Deliveries ===
 
+impl LeaseRecord for Deliveries {
+    type Holder = u64;
+
+    fn holder(&self) -> Option<u64> {
+        self.lease_holder
+    }
+
+    fn set_holder(&mut self, holder: Option<u64>) {
+        self.lease_holder = holder;
+    }
+}
+
 impl Deliveries {
     /// Removes the progress of deleted webhooks, unless `catalog` is outdated, and returns a copy.
     fn prune_and_clone(&mut self, catalog: &Catalog) -> Deliveries {
@@ -132,7 +143,9 @@ impl Webhooks {
     /// Delivers events whenever no other router holds the lease, until `stop` is canceled. A router without a secret
     /// key only watches the cell.
     pub async fn run_dispatcher(self, stop: CancellationToken) {
-        let mut lease = Lease::new(LEASE_DURATION);
+        let watch = self.lease_watch.clone();
+        let mut lease =
+            CellLease::new(self.cluster.clone(), CellName::Deliveries, rand::random(), LEASE_DURATION, watch);
         while !stop.is_cancelled() {
             let read_cell = async {
                 if self
@@ -144,14 +157,14 @@ impl Webhooks {
                     self.lease_watch.reset();
                     return None;
                 }
-                cells::read::<Deliveries>(&self.cluster, CellName::Deliveries).await.ok()
+                lease.read().await.ok()
             };
-            if let Some((version, deliveries)) = stop.run_until_cancelled(read_cell).await.flatten() {
-                let status = lease.status(deliveries.lease_holder, self.lease_watch.observe(version));
-                if self.secrets.has_key() && status != LeaseStatus::HeldByOther {
-                    self.deliver_all(&mut lease, version, deliveries, &stop).await;
-                    update_metrics(&[], 0);
-                }
+            if let Some(LeaseReading { version, record, status }) = stop.run_until_cancelled(read_cell).await.flatten()
+                && self.secrets.has_key()
+                && status != LeaseStatus::HeldByOther
+            {
+                self.deliver_all(&mut lease, version, record, &stop).await;
+                update_metrics(&[], 0);
             }
             stop.run_until_cancelled(sleep(POLL_INTERVAL)).await;
         }
@@ -168,29 +181,31 @@ impl Webhooks {
     /// Runs the delivery tasks for as long as this router can renew the lease and an outbound webhook exists.
     async fn deliver_all(
         &self,
-        lease: &mut Lease,
+        lease: &mut CellLease<Deliveries>,
         first_version: u64,
         deliveries: Deliveries,
         stop: &CancellationToken,
     ) {
-        let deliveries = Arc::new(Mutex::new(Deliveries { lease_holder: Some(lease.id()), ..deliveries }));
-        let (mut tasks, mut running) = (JoinSet::new(), HashMap::<(RequestId, u64), AbortHandle>::new());
+        let deliveries = Arc::new(Mutex::new(deliveries));
+        let mut tasks = JoinSet::new();
+        let mut running = HashMap::<(RequestId, u64), AbortHandle>::new();
         for version in first_version.. {
-            if stop.is_cancelled() || outbound_webhooks(&self.cluster.snapshot().catalog).next().is_none() {
+            let is_done = stop.is_cancelled() || outbound_webhooks(&self.cluster.snapshot().catalog).next().is_none();
+            if is_done {
                 tasks.shutdown().await;
-                deliveries.lock().lease_holder = None;
             }
-            let current = deliveries.lock().prune_and_clone(&self.cluster.snapshot().catalog);
-            let write = async {
-                let replaced = cells::compare_and_swap(&self.cluster, CellName::Deliveries, version, &current).await;
-                if replaced == Ok(true) { Ok(()) } else { Err(()) }
-            };
+            let mut current = deliveries.lock().prune_and_clone(&self.cluster.snapshot().catalog);
+            if is_done {
+                // If this fails, the lease expires.
+                let _ = lease.release(version, &mut current).await;
+                return;
+            }
             let is_held = if version == first_version {
-                lease.acquire(write).await.is_ok()
+                lease.acquire(version, &mut current).await.is_ok()
             } else {
-                lease.renew(write).await.is_ok()
+                lease.renew(version, &mut current).await.is_ok()
             };
-            if !is_held || current.lease_holder.is_none() {
+            if !is_held {
                 return;
             }
             let snapshot = self.cluster.snapshot();

@@ -1,8 +1,9 @@
 //! Alerts: findings by email and webhook, and a heartbeat. This file has their settings. [`sender`] runs on every router,
-//! [`digest`] decides what to send, and [`delivery`] sends it.
+//! [`lease`] lets one of them send, [`digest`] decides what to send, and [`delivery`] sends it.
 
 mod delivery;
 mod digest;
+mod lease;
 mod sender;
 
 use std::sync::Arc;

@@ -1,49 +1,29 @@
-//! Sends alerts from one router at a time. A cell has that router's lease and what it has sent. While the cell's shard is
-//! down, the last holder continues from memory, because an outage is what people most need to hear of.
+//! Collects findings and sends alerts in rounds, on the router that holds the [lease](super::lease).
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use dnc_clock::now_ms;
+use dnc_cluster::lease::LeaseStatus;
 use dnc_cluster::{SharedCluster, actor, can_serve, cells};
 use dnc_core::catalog::access::Principal;
 use dnc_core::shard::cell::CellName;
 use dnc_retry::Periodic;
-use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
 use super::Alerts;
 use super::delivery::Channel;
-use super::digest::{Issues, Message, Notified};
+use super::digest::{Issues, Message};
+use super::lease::{AlertState, SenderLease};
 use crate::OperateApi;
 
 const ROUND_INTERVAL: Duration = Duration::from_secs(10);
-/// Longer than a round in which every destination times out.
-const LEASE_MS: u64 = 120_000;
 /// The interval of heartbeats, and of retries after a failure.
 const REPEAT_MS: u64 = 60_000;
-
-#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
-struct AlertState {
-    holder: String,
-    renewed_ms: u64,
-    /// Identifies the settings. New destinations receive all open issues.
-    settings_nonce: [u8; 12],
-    channels: BTreeMap<Channel, ChannelState>,
-}
-
-#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
-struct ChannelState {
-    notified: Notified,
-    attempted_ms: u64,
-    problem: Option<String>,
-}
 
 struct Sender {
     api: OperateApi,
     cluster: SharedCluster,
-    /// `Some` while this router is the last known holder.
-    state: Option<AlertState>,
+    lease: SenderLease,
     previous: Option<Issues>,
 }
 
@@ -64,7 +44,8 @@ impl Alerts {
 
 impl OperateApi {
     pub(crate) async fn send_alerts(self, cluster: SharedCluster, stop: CancellationToken) {
-        let sender = Sender { api: self, cluster, state: None, previous: None };
+        let lease = SenderLease::new(cluster.clone(), actor::router_name());
+        let sender = Sender { api: self, cluster, lease, previous: None };
         let rounds = Periodic::every(ROUND_INTERVAL).run_with(sender, |mut sender| async move {
             sender.round().await;
             sender
@@ -81,7 +62,7 @@ impl Sender {
         let nonce = catalog.alerts.as_ref().filter(|_| is_active)?.nonce;
         let settings = alerts.settings(catalog).ok().filter(|settings| !Channel::enabled(settings).is_empty())?;
         self.renew().await;
-        let before = self.state.clone()?;
+        let before = self.lease.state.clone()?;
         let status = self.api.admin.status(/* is_router_ready */ true).await;
         let findings = self
             .api
@@ -93,7 +74,8 @@ impl Sender {
                 /* is_ready */ true,
             )
             .await;
-        let (current, state) = (Issues::new(&findings), self.state.as_mut()?);
+        let current = Issues::new(&findings);
+        let state = self.lease.state.as_mut()?;
         let previous = self.previous.replace(current.clone())?;
         if std::mem::replace(&mut state.settings_nonce, nonce) != nonce {
             state.channels.clear();
@@ -123,18 +105,9 @@ impl Sender {
         Some(())
     }
 
-    /// Takes or extends the lease, and stores what was sent.
     async fn renew(&mut self) {
-        let Ok((version, stored)) = cells::read::<AlertState>(&self.cluster, CellName::Alerts).await else { return };
-        let holder = actor::router_name().to_owned();
-        self.state.take_if(|_| stored.holder != holder);
-        if stored.holder != holder && now_ms().abs_diff(stored.renewed_ms) < LEASE_MS {
+        if self.lease.renew().await == Some(LeaseStatus::HeldByOther) {
             self.previous = None;
-            return;
-        }
-        let state = AlertState { holder, renewed_ms: now_ms(), ..self.state.clone().unwrap_or(stored) };
-        if let Ok(is_stored) = cells::compare_and_swap(&self.cluster, CellName::Alerts, version, &state).await {
-            self.state = is_stored.then_some(state);
         }
     }
 }

@@ -1,9 +1,11 @@
 //! Leases: one router at a time does a job, and another takes over when it stops renewing.
 //!
-//! This module has only the timing rules. Each job stores the holder together with its own progress, so that one write
-//! updates both: a list sync in the catalog, webhook delivery in a shard's compare-and-swap register, and the backup
-//! change log in its head file. A lease only avoids duplicate work. A paused router can outlive it, so the job's writes
-//! must be safe on their own.
+//! This file has the timing rules. Each job stores the holder together with its own progress, so that one write updates
+//! both: a list sync in the catalog, the backup change log in its head file, and webhook delivery, alerts and backup
+//! jobs in a [`CellLease`]. A lease only avoids duplicate work. A paused router can outlive it, so the job's writes must
+//! be safe on their own.
+
+mod cell;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,9 +13,11 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 
+pub use self::cell::{CellLease, LeaseReading, LeaseRecord, LeaseWriteError};
+
 /// One router's side of a lease.
-pub struct Lease {
-    id: u64,
+pub struct Lease<Id = u64> {
+    id: Id,
     duration: Duration,
     /// When this router must stop unless it renews. `None` while it is not the holder.
     expires: Option<Instant>,
@@ -40,18 +44,25 @@ pub enum RenewError<E> {
 }
 
 impl Lease {
-    /// A lease that other routers may take after `duration` without a renewal.
+    /// A lease with a random ID.
     pub fn new(duration: Duration) -> Self {
-        Self { id: rand::random(), duration, expires: None }
+        Self::with_id(rand::random(), duration)
+    }
+}
+
+impl<Id: Clone + PartialEq> Lease<Id> {
+    /// A lease that other routers may take after `duration` without a renewal.
+    pub fn with_id(id: Id, duration: Duration) -> Self {
+        Self { id, duration, expires: None }
     }
 
     /// The ID that this router stores as the holder.
-    pub fn id(&self) -> u64 {
-        self.id
+    pub fn id(&self) -> Id {
+        self.id.clone()
     }
 
     /// Evaluates a stored lease: its holder, and the time since it was last renewed.
-    pub fn status(&self, holder: Option<u64>, age: Duration) -> LeaseStatus {
+    pub fn status(&self, holder: Option<Id>, age: Duration) -> LeaseStatus {
         match holder {
             Some(id) if id == self.id => LeaseStatus::HeldBySelf,
             Some(_) if age < self.duration => LeaseStatus::HeldByOther,
