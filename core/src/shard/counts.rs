@@ -101,43 +101,23 @@ impl Counts {
     }
 
     pub fn add(&mut self, other: &Counts) {
-        let Counts {
-            checks,
-            clear,
-            listed,
-            unknown,
-            reasons,
-            exempted,
-            errors,
-            micros,
-            requests,
-            suppressions_added,
-            suppressions_removed,
-            gate,
-            hours,
-        } = other;
-        self.checks += checks;
-        self.clear += clear;
-        self.listed += listed;
-        unknown.iter().for_each(|(key, count)| increment(&mut self.unknown, key, *count));
-        reasons.iter().for_each(|(key, count)| increment(&mut self.reasons, key, *count));
-        self.exempted += exempted;
-        self.errors += errors;
-        self.micros += micros;
-        self.requests += requests;
-        self.suppressions_added += suppressions_added;
-        self.suppressions_removed += suppressions_removed;
-        gate.iter().for_each(|(key, count)| increment(&mut self.gate, key, *count));
-        hours.iter().for_each(|(key, count)| increment(&mut self.hours, key, *count));
+        self.combine(other, |own, other| own + other);
     }
 
     /// Sets each counter to the maximum of its two values. Given two snapshots of the same counters, this yields the
     /// later one.
     pub fn merge_max(&mut self, other: &Counts) {
-        let merge_map = |target: &mut BTreeMap<String, u64>, other: &BTreeMap<String, u64>| {
+        self.combine(other, u64::max);
+    }
+
+    /// Replaces each counter with the result of `merge` for its two values.
+    fn combine(&mut self, other: &Counts, merge: impl Fn(u64, u64) -> u64) {
+        let merge_map = |own: &mut BTreeMap<String, u64>, other: &BTreeMap<String, u64>| {
             for (key, count) in other {
-                let current = target.entry(key.clone()).or_default();
-                *current = (*current).max(*count);
+                match own.get_mut(key) {
+                    Some(own) => *own = merge(*own, *count),
+                    None => _ = own.insert(key.clone(), *count),
+                }
             }
         };
         let Counts {
@@ -155,17 +135,17 @@ impl Counts {
             gate,
             hours,
         } = other;
-        self.checks = self.checks.max(*checks);
-        self.clear = self.clear.max(*clear);
-        self.listed = self.listed.max(*listed);
+        self.checks = merge(self.checks, *checks);
+        self.clear = merge(self.clear, *clear);
+        self.listed = merge(self.listed, *listed);
+        self.exempted = merge(self.exempted, *exempted);
+        self.errors = merge(self.errors, *errors);
+        self.micros = merge(self.micros, *micros);
+        self.requests = merge(self.requests, *requests);
+        self.suppressions_added = merge(self.suppressions_added, *suppressions_added);
+        self.suppressions_removed = merge(self.suppressions_removed, *suppressions_removed);
         merge_map(&mut self.unknown, unknown);
         merge_map(&mut self.reasons, reasons);
-        self.exempted = self.exempted.max(*exempted);
-        self.errors = self.errors.max(*errors);
-        self.micros = self.micros.max(*micros);
-        self.requests = self.requests.max(*requests);
-        self.suppressions_added = self.suppressions_added.max(*suppressions_added);
-        self.suppressions_removed = self.suppressions_removed.max(*suppressions_removed);
         merge_map(&mut self.gate, gate);
         merge_map(&mut self.hours, hours);
     }

@@ -11,7 +11,7 @@ use dnc_diagnostic::reason;
 use crate::lines::NameMap;
 use crate::plan::RestorePlan;
 use crate::restore::Applied;
-use crate::shard_loader::{ENTRY_TABLES, ShardLoader};
+use crate::shard_loader::{BackupSource, ENTRY_TABLES, ShardLoader};
 use crate::store::BackupStore;
 use crate::{Error, Progress};
 
@@ -41,17 +41,8 @@ pub async fn run(
         // Once numbers can be CLEAR, people may have opted out or withdrawn consent here, after the source's change.
         translated.filter(|record| is_restrictive || matches!(record, Record::Job(_)) || (is_source && is_unused))
     };
-    let loader = ShardLoader {
-        cluster,
-        store,
-        manifest,
-        replay,
-        names,
-        select: &select,
-        is_in_use: true,
-        progress,
-        new_entries: 0.into(),
-    };
+    let source = BackupSource { store, manifest, replay, names };
+    let loader = ShardLoader::new(cluster, source, &select, /* is_in_use */ true, progress);
     progress.start_phase(manifest.total_bytes());
     let has_tables = manifest.id() == Some(earlier.backup_id());
     loader.load_entries(if has_tables { &[] } else { &ENTRY_TABLES }).await?;

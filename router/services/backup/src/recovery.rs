@@ -14,7 +14,7 @@ use dnc_retry::Periodic;
 use crate::change_log::{ChangeLog, Replay, RestoreTarget};
 use crate::job_lease::JobLease;
 use crate::lines::NameMap;
-use crate::shard_loader::{ENTRY_TABLES, ShardLoader};
+use crate::shard_loader::{BackupSource, ENTRY_TABLES, ShardLoader};
 use crate::store::BackupStore;
 use crate::{Backups, Error, Manifest, Progress, plan, verify};
 
@@ -58,17 +58,8 @@ impl Backups {
             recovery.shards.contains(&shard).then_some(record)
         };
         let names = &NameMap::from_catalog(catalog);
-        let loader = ShardLoader {
-            cluster,
-            store,
-            manifest,
-            replay,
-            names,
-            select: &select,
-            is_in_use: true,
-            progress,
-            new_entries: 0.into(),
-        };
+        let source = BackupSource { store, manifest, replay, names };
+        let loader = ShardLoader::new(cluster, source, &select, /* is_in_use */ true, progress);
         loader.load_entries(&ENTRY_TABLES).await?;
         for registry in catalog.registries.values() {
             if import::is_list_lost(cluster, registry).await {
@@ -89,10 +80,10 @@ impl Backups {
     /// Replaces a registry's active version with its copy in the backup location. Without an intact copy, the list stays
     /// lost, and the status says to import it.
     async fn reload_list(&self, loader: &ShardLoader<'_>, registry: &Registry) -> Result<(), Error> {
-        let (cluster, store, options) = (loader.cluster, loader.store, &self.list_options.import);
+        let (cluster, store, options) = (loader.cluster, loader.source.store, &self.list_options.import);
         let Some((lost, content)) = registry.active_version() else { return Ok(()) };
         let (backups, log) =
-            (std::slice::from_ref(loader.manifest), ChangeLog::new(store, &loader.manifest.cluster_id));
+            (std::slice::from_ref(loader.source.manifest), ChangeLog::new(store, &loader.source.manifest.cluster_id));
         let open = async || plan::open_list(store, backups, &log, (registry.id, lost)).await;
         if !plan::is_intact(open().await, content).await? {
             return Ok(());

@@ -40,7 +40,7 @@ use super::change_log::{RemovedOptOuts, RestoreTarget};
 use super::error::Error;
 use super::plan::RestorePlan;
 use super::progress::Progress;
-use super::shard_loader::ShardLoader;
+use super::shard_loader::{BackupSource, ShardLoader};
 use super::status::RestoreGaps;
 use super::store::BackupStore;
 use super::{Backups, SHARD_TIMEOUT, merge};
@@ -306,17 +306,9 @@ async fn load_data(
     let is_in_use = cluster.snapshot().catalog.restored.is_some();
     // A cluster in use can return CLEAR, so it gets every opt-out as early as possible.
     let removed = if is_in_use { RemovedOptOuts::default() } else { RemovedOptOuts::read(replay).await? };
-    let loader = ShardLoader {
-        cluster,
-        store,
-        manifest,
-        replay,
-        names,
-        select: &|record| (!removed.supersedes(&record)).then_some(record),
-        is_in_use,
-        progress,
-        new_entries: 0.into(),
-    };
+    let select = |record| (!removed.supersedes(&record)).then_some(record);
+    let source = BackupSource { store, manifest, replay, names };
+    let loader = ShardLoader::new(cluster, source, &select, is_in_use, progress);
     let replayed = loader.load_entries(&Table::ALL).await?;
     for registry in &plan.catalog.registries {
         let Some((version, content)) = registry.active_version() else { continue };

@@ -41,33 +41,49 @@ const ITEM_OVERHEAD_BYTES: usize = 256;
 /// The tables of opt-outs and exemptions, and of the imports that an undo must know.
 pub const ENTRY_TABLES: [Table; 5] = [Table::Active, Table::Removed, Table::Exemptions, Table::Jobs, Table::Answers];
 
-/// Fills the shards of a cluster from a backup.
-pub struct ShardLoader<'a> {
-    pub cluster: &'a SharedCluster,
+/// A full backup and the changes that followed it.
+#[derive(Clone, Copy)]
+pub struct BackupSource<'a> {
     pub store: &'a BackupStore,
     pub manifest: &'a Manifest,
     /// The change log after `manifest`. Its erasures apply to every entry that is written.
     pub replay: &'a Replay,
     /// The names of the backed-up cluster's tenants and registries.
     pub names: &'a NameMap,
+}
+
+/// Fills the shards of a cluster from a backup.
+pub struct ShardLoader<'a> {
+    pub cluster: &'a SharedCluster,
+    pub source: BackupSource<'a>,
     /// Adapts each entry to the cluster, or leaves it out.
-    pub select: &'a (dyn Fn(Record) -> Option<Record> + Sync),
+    select: &'a (dyn Fn(Record) -> Option<Record> + Sync),
     /// Whether the cluster may have accepted revocations that the backup lacks.
-    pub is_in_use: bool,
-    pub progress: &'a Progress,
+    is_in_use: bool,
+    progress: &'a Progress,
     /// The number of entries written so far that the cluster did not have.
     pub new_entries: AtomicU64,
 }
 
 // === impl ShardLoader ===
 
-impl ShardLoader<'_> {
+impl<'a> ShardLoader<'a> {
+    pub fn new(
+        cluster: &'a SharedCluster,
+        source: BackupSource<'a>,
+        select: &'a (dyn Fn(Record) -> Option<Record> + Sync),
+        is_in_use: bool,
+        progress: &'a Progress,
+    ) -> Self {
+        Self { cluster, source, select, is_in_use, progress, new_entries: AtomicU64::new(0) }
+    }
+
     /// Restores `tables` from the full backup, and then the change log. Returns the number of changes in the log.
     pub async fn load_entries(&self, tables: &[Table]) -> Result<u64, Error> {
         // A backup from below feature level 6 has no jobs or answers.
-        let has = |table| self.manifest.files.iter().any(|file| file.kind == BackupFileKind::Table(table));
+        let has = |table| self.source.manifest.files.iter().any(|file| file.kind == BackupFileKind::Table(table));
         for table in tables.iter().filter(|table| has(**table) || !table.needs_level_6()) {
-            self.load_table(*table, self.manifest.file(BackupFileKind::Table(*table))?).await?;
+            self.load_table(*table, self.source.manifest.file(BackupFileKind::Table(*table))?).await?;
         }
         self.replay_changes().await
     }
@@ -79,7 +95,7 @@ impl ShardLoader<'_> {
     /// Restores all entries of `table` from `file`.
     async fn load_table(&self, table: Table, file: &BackupFile) -> Result<(), Error> {
         self.progress.start_step("restoring", &file.name);
-        let mut source = self.store.read(self.manifest, file).await?;
+        let mut source = self.source.store.read(self.source.manifest, file).await?;
         let mut lines = RecordSplitter::new(Format::JsonLines);
         let mut pending: Vec<(Record, usize)> = Vec::new();
         let mut entries = 0;
@@ -90,7 +106,7 @@ impl ShardLoader<'_> {
                 .next_record()
                 .map_err(|error| Error::corrupt(&file.name, format!("line {} is not terminated", error.line)))?
             {
-                let decoded = self.names.decode_line(table, line);
+                let decoded = self.source.names.decode_line(table, line);
                 let record = decoded.map_err(|error| Error::corrupt(&file.name, format!("line {line_no}: {error}")))?;
                 pending.push((record, line.len()));
                 entries += 1;
@@ -108,14 +124,14 @@ impl ShardLoader<'_> {
     /// Applies the change log and returns the number of changes.
     async fn replay_changes(&self) -> Result<u64, Error> {
         self.progress.start_step("restoring", "the change log");
-        let (mut segments, mut count) = (std::pin::pin!(self.replay.records()), 0);
+        let (mut segments, mut count) = (std::pin::pin!(self.source.replay.records()), 0);
         // Deduplicate: an entry may change in several segments, but must appear only once in a command.
         let mut pending: BTreeMap<_, Record> = BTreeMap::new();
         let mut jobs = BTreeMap::new();
         while let Some(records) = segments.try_next().await? {
             // An entry with an unknown tenant or registry is newer than the restored catalog, so it is past the
             // recovery point.
-            for mut record in records.into_iter().filter(|record| self.names.can_resolve(record)) {
+            for mut record in records.into_iter().filter(|record| self.source.names.can_resolve(record)) {
                 if let Record::Job(job) = &record {
                     let newest = jobs.entry((job.tenant, job.id)).or_insert_with(|| job.clone());
                     if job.version > newest.version {
@@ -215,7 +231,7 @@ impl ShardLoader<'_> {
 
     async fn write_records(&self, records: Vec<(Record, usize)>) -> Result<(), Error> {
         let select = |(mut record, bytes)| {
-            self.replay.erasures.apply(&mut record);
+            self.source.replay.erasures.apply(&mut record);
             Some(((self.select)(record)?, bytes))
         };
         let records = Vec::from_iter(records.into_iter().filter_map(select));
