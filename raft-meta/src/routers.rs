@@ -1,7 +1,5 @@
 //! Tracks the routers that watch the catalog on this voter, and their releases (software versions, `runs` in the
 //! protobuf messages). Routers are not in the catalog, but the cluster's feature level must wait for their upgrade.
-//!
-//! The *feature level* is a version number for the features that every process in the cluster supports.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};

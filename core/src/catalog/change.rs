@@ -1,7 +1,5 @@
 //! Catalog changes that can be proposed to the meta Raft group, and their results. Rejection reasons are in
 //! `rejection.rs`.
-//!
-//! A *feature level* identifies the features that every member of the cluster supports.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,8 +3,6 @@
 //! Routers report the time every hour. A time more than a day after the last report is a jump, or a long downtime,
 //! which looks the same. Opt-outs and audit records do not expire until an operator confirms the time or the clock is
 //! corrected. Reports also start the catalog's undo history, which needs a timestamp.
-//!
-//! A *feature level* identifies the features that every member of the cluster supports.
 
 use serde::{Deserialize, Serialize};
 

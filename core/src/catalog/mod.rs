@@ -3,8 +3,6 @@
 //!
 //! Start at [`Catalog::apply`]. This module uses no clock, randomness or I/O: the proposer puts any such input into the
 //! change.
-//!
-//! A *feature level* identifies the features that every member of the cluster supports.
 
 pub mod access;
 mod apply;

@@ -1,6 +1,4 @@
 //! The reasons for which the meta Raft group rejects a catalog change.
-//!
-//! A *feature level* identifies the features that every member of the cluster supports.
 
 use serde::{Deserialize, Serialize};
 

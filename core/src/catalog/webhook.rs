@@ -1,7 +1,5 @@
 //! A tenant's webhook configuration. Outbound webhooks deliver events to a URL, and inbound webhooks receive text
 //! messages from a provider.
-//!
-//! A *feature level* identifies the features that every member of the cluster supports.
 
 use serde::{Deserialize, Serialize};
 

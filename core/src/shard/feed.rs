@@ -2,8 +2,6 @@
 //!
 //! Events are numbered from 1, so a consumer's position is a single integer. Unlike the [`crate::shard::journal`], a feed does
 //! not wait for consumers: new entries evict old ones.
-//!
-//! A *feature level* identifies the features that every member of the cluster supports.
 
 use serde::{Deserialize, Serialize};
 

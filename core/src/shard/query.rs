@@ -2,8 +2,6 @@
 //!
 //! The leader serves a query after confirming its leadership, so the response reflects every write acknowledged before
 //! the query.
-//!
-//! A *feature level* identifies the features that every member of the cluster supports.
 
 use std::collections::BTreeSet;
 

@@ -2,8 +2,6 @@
 //!
 //! New suppressions with equal indexed fields are grouped into *bundles*, which share their index keys. Changes are
 //! also appended to the shard's *feeds* (event logs): one for opt-out subscribers, and one for the backup change log.
-//!
-//! The *feature level* is a version number for the features that every process in the cluster supports.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,8 +2,6 @@
 //!
 //! "shop", "fair" and "web" are sources: the systems that supply the files. A removal without a request ID is a
 //! *withdrawal* by a file, and one with an ID is a manual revocation.
-//!
-//! The *feature level* is a version number for the features that every process in the cluster supports.
 
 use dnc_core::base::ids::RequestId;
 use dnc_core::optouts::exemption::{Basis, Exemption};

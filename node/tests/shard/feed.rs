@@ -2,8 +2,6 @@
 //!
 //! The integer arguments of the fixtures are a test number's index, a request ID and the IDs of the targeted entries.
 //! Only commands at feature level 5 write to the change feed.
-//!
-//! The *feature level* is a version number for the features that every process in the cluster supports.
 
 use dnc_core::base::ids::{RequestId, TenantId};
 use dnc_core::catalog::audit::Actor;

@@ -1,8 +1,6 @@
 //! Tests of how consumer opt-outs end exemptions, and of claims, which reserve a request ID for one content hash.
 //!
 //! The integer arguments of the fixtures are a test number's index, a request ID and the IDs of the targeted entries.
-//!
-//! The *feature level* is a version number for the features that every process in the cluster supports.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,5 @@
 //! A process's cached copy of the catalog, with its most recent views. A view is the active list versions, tenants and
 //! rules at one revision, against which checks are evaluated.
-//!
-//! The *feature level* is a version number for the features that every process in the cluster supports.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,7 +1,5 @@
 //! Polls the other meta voters with `Hello` RPCs until this voter can bootstrap or join a cluster.
 //!
-//! The *feature level* is a version number for the features that every process in the cluster supports.
-//!
 //! An *incarnation* is the random ID of a data directory.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,6 +1,4 @@
 //! Inspects and compares a cluster's replicas by querying the nodes directly.
-//!
-//! The *feature level* is a version number for the features that every process in the cluster supports.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

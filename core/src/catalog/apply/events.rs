@@ -1,7 +1,5 @@
 //! Creates, updates and removes tenants' webhooks. Optional webhook settings need feature level 5. An `edition` is a
 //! resource version that starts at 1 and detects lost updates.
-//!
-//! A *feature level* identifies the features that every member of the cluster supports.
 
 use crate::base::ids::TenantId;
 use crate::base::release::EVENTS_LEVEL;

@@ -1,7 +1,5 @@
 //! Changes the cluster's feature level. It is raised once all nodes support the next level, unless an operator has put
 //! the upgrade on hold.
-//!
-//! A *feature level* identifies the features that every member of the cluster supports.
 
 use crate::base::release::{Release, next_level};
 use crate::catalog::{Catalog, CatalogRejection, Decision, NodeMode};

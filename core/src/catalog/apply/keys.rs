@@ -1,7 +1,5 @@
 //! Creates, rotates, revokes and restores API keys, and stores users. Restoring keys from a backup needs feature level 5. The proposer is
 //! responsible for authorization.
-//!
-//! A *feature level* identifies the features that every member of the cluster supports.
 
 use std::sync::Arc;
 

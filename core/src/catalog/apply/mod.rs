@@ -3,8 +3,7 @@
 //! The *view* is the part of the catalog that can affect a verdict. An `edition` is a resource version that detects
 //! lost updates.
 //!
-//! A tenant's *terms* are its list subscriptions and coverage requirements. A *feature level* identifies the features
-//! that every member of the cluster supports.
+//! A tenant's *terms* are its list subscriptions and coverage requirements.
 //!
 //! An *incarnation* is the random ID of a data directory.
 

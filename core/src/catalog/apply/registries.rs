@@ -1,7 +1,5 @@
 //! Creates, updates and retires registries. Line type registries need feature level 5. An `edition` is a resource
 //! version that detects lost updates.
-//!
-//! A *feature level* identifies the features that every member of the cluster supports.
 
 use std::collections::BTreeMap;
 

@@ -4,8 +4,7 @@
 //! part of the catalog that can affect a verdict. An `edition` is a resource version, which is 1 until the first
 //! update.
 //!
-//! A tenant's *terms* are its list subscriptions and coverage requirements. A *feature level* identifies the features
-//! that every member of the cluster supports.
+//! A tenant's *terms* are its list subscriptions and coverage requirements.
 
 use std::sync::Arc;
 

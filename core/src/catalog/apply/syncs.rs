@@ -1,7 +1,5 @@
 //! Claims, finishes and schedules syncs, which fetch a registry's list from its source. A time-limited claim ensures
 //! that only one router syncs a registry at a time. Also records list expiry notices, which need feature level 5.
-//!
-//! A *feature level* identifies the features that every member of the cluster supports.
 
 use crate::base::ids::RegistryId;
 use crate::base::release::{EVENTS_LEVEL, LEVEL_5};

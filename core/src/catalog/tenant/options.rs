@@ -1,6 +1,4 @@
 //! The tenant settings that need feature level 5.
-//!
-//! A *feature level* identifies the features that every member of the cluster supports.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,8 +3,6 @@
 //! An exemption is a purchase, inquiry or consent (its *basis*) that permits calls to a listed number. It *ends* when
 //! it is revoked, expires or is superseded, and is then stored with a `Removal`. `force` grants an exemption even if it
 //! predates an opt-out, revocation or withdrawal.
-//!
-//! The *feature level* is a version number for the features that every process in the cluster supports.
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,4 @@
 //! Applies the commands that add, remove and verify (reconfirm) suppressions, the entries on the internal DNC list.
-//!
-//! The *feature level* is a version number for the features that every process in the cluster supports.
 
 use std::collections::{BTreeMap, BTreeSet};
 

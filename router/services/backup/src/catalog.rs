@@ -3,8 +3,6 @@
 //! A restore brings back tenants, registries with their active version, rules and API keys. Nodes, the shard map and
 //! rebalance plans are specific to a cluster and are left out. The metadata of inactive versions is stored only as
 //! evidence.
-//!
-//! The *feature level* is the set of features that all cluster members support.
 
 use std::collections::BTreeMap;
 

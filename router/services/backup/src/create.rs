@@ -7,8 +7,6 @@
 //! - A shard's leader confirms its leadership before it returns each page, so a page reflects every entry acknowledged
 //!   before the query.
 //! - An opt-out that is removed during the scan moves from the active table to the removed table, which is read later.
-//!
-//! The *feature level* is the set of features that all cluster members support.
 
 use std::sync::Arc;
 

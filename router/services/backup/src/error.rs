@@ -1,6 +1,4 @@
 //! The error type of backup operations.
-//!
-//! The *feature level* is the set of features that all cluster members support.
 
 use dnc_cluster::commit::ChangeError;
 use dnc_cluster::{QueryError, WriteError};

@@ -1,7 +1,5 @@
 //! The manifest, which describes a backup and lists its files. It is written after all other files and includes its own
 //! checksum, so any missing or modified file is detected.
-//!
-//! The *feature level* is the set of features that all cluster members support.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -12,8 +12,6 @@
 //!
 //! [`confirm`] is the operator's sign-off. It is unrelated to confirming a catalog change in `commit`, which waits
 //! until every shard knows that change.
-//!
-//! The *feature level* is the set of features that all cluster members support.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -6,8 +6,6 @@
 //!
 //! A backup is also created immediately if the newest one is damaged or missing. Only a backup that the schedule called
 //! for deletes old ones, so that repeated repairs cannot push out the last good backup.
-//!
-//! The *feature level* is the set of features that all cluster members support.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;

@@ -2,8 +2,6 @@
 //!
 //! The number's earlier events are sent with it, which preserves the order per number. The subscriber's cursor does not
 //! advance, so these events are redelivered after a reconnect. Without a reconnect, the backlog skips them.
-//!
-//! The *feature level* is the set of features that all cluster members support.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;

@@ -8,8 +8,6 @@
 //! `edition` is a tenant's resource version; 0 in a request makes the change unconditional. [`ListTerms`] are its
 //! subscriptions (`holds` in the API) and required coverage. `keep_held` adds to the current subscriptions, and `drops`
 //! removes some.
-//!
-//! The *feature level* is the set of features that all cluster members support.
 
 mod api;
 pub mod keys;

@@ -3,8 +3,6 @@
 //!
 //! Normally one router writes at a time. The others poll the log's *head* file, which has the latest checkpoint and the
 //! writer's lease, and take over when the log stops advancing.
-//!
-//! The *feature level* is the set of features that all cluster members support.
 
 use std::time::Duration;
 

@@ -1,7 +1,5 @@
 //! Collects the evidence for one number: its calls with their results (whether each was a violation), the underlying
 //! audit records, and their proofs.
-//!
-//! The *feature level* is the set of features that all cluster members support.
 
 mod calls;
 mod page;

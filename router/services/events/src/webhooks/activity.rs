@@ -1,7 +1,5 @@
 //! Tracks the last message and the last rejected request of each inbound webhook. Routers buffer these in memory, and
 //! merge them into one cell (a shared value in shard 0).
-//!
-//! The *feature level* (such as `LEVEL_5`) is the set of features that all cluster members support.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -8,8 +8,6 @@
 //! the parked ones, a resync resends all active opt-outs.
 //!
 //! State is saved in cells, which are versioned values in shard 0.
-//!
-//! The *feature level* is the set of features that all cluster members support.
 
 use std::collections::VecDeque;
 use std::ops::ControlFlow;

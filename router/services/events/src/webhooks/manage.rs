@@ -2,8 +2,6 @@
 //!
 //! A webhook's `edition` is its resource version, which every change increments. `previous` is its secret from before a
 //! rotation, with the time until which that stays valid. For inbound webhooks, that needs feature level 5.
-//!
-//! The *feature level* is the set of features that all cluster members support.
 
 use std::collections::{BTreeMap, HashMap};
 

@@ -2,8 +2,6 @@
 //! and send a test event.
 //!
 //! From feature level 5, the delivery log and parked events are stored in cells (versioned values in shard 0).
-//!
-//! The *feature level* is the set of features that all cluster members support.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -3,8 +3,6 @@
 //! The status is stored in cells (versioned values in shard 0), and inbound activity only from feature level 5. An
 //! `edition` is a webhook's resource version, and a `refusal` is a rejected inbound request. *Parked* events are set
 //! aside for retries, and a *resync* resends all active opt-outs.
-//!
-//! The *feature level* is the set of features that all cluster members support.
 
 use dnc_clock::format_rfc3339;
 use dnc_cluster::cells;

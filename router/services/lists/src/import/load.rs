@@ -3,8 +3,6 @@
 //!
 //! Official lists are federal and state ones. The guard is a registry's limit on how much an import may shrink or grow
 //! its list. `dnc_planted` injects deliberate bugs in chaos test builds only.
-//!
-//! The *feature level* is the set of features that all cluster members support.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

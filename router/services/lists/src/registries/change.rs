@@ -1,6 +1,4 @@
 //! Creates, updates and retires registries. Every request is idempotent: a retry confirms the existing state again.
-//!
-//! The *feature level* is the set of features that all cluster members support.
 
 use std::sync::Arc;
 

@@ -1,6 +1,4 @@
 //! Monitors the age of lists. Each router updates the metrics every minute, and warns before a list expires.
-//!
-//! The *feature level* is the set of features that all cluster members support.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -6,8 +6,6 @@
 //! Grants and revocations apply to one tenant.
 //!
 //! This file handles one number per request. See `bulk` for bulk requests and `search` for queries.
-//!
-//! The *feature level* is the set of features that all cluster members support.
 
 mod bulk;
 mod preview;

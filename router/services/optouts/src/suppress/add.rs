@@ -1,6 +1,4 @@
 //! Adds a single opt-out to an internal DNC registry.
-//!
-//! The *feature level* is the set of features that all cluster members support.
 
 use dnc_clock::now_ms;
 use dnc_core::base::ids::{RequestId, TenantId};

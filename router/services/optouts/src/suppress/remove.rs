@@ -6,8 +6,6 @@
 //!
 //! A restore loses the shard's request history. A retry is then recognized by the entries that it removed, if the
 //! backup has them. Otherwise it was first sent after the restore point, so that time is its cutoff.
-//!
-//! The *feature level* is the set of features that all cluster members support.
 
 use dnc_clock::{DAY_MS, now_ms};
 use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
