@@ -5,6 +5,7 @@ mod bundles;
 mod consent;
 mod erasure;
 mod exemption_imports;
+mod fake_cluster;
 mod feed;
 mod fixtures;
 mod jobs;

@@ -2,12 +2,15 @@
 //! and no network.
 //!
 //! This module implements [`Cluster`] for [`FakeCluster`]. The constructors are in `catalog`, stubbed responses in
-//! `responses`, fault injection in `faults`, and accessors for assertions in `inspect`.
+//! `responses`, fault injection in `faults`, and accessors for assertions in `inspect`. `node/tests/shard/fake_cluster.rs`
+//! compares its replies with those of a real shard.
 
 mod catalog;
+mod exemptions;
 mod faults;
 mod inspect;
 mod opt_outs;
+mod requests;
 mod responses;
 mod shards;
 mod voters;
@@ -114,7 +117,8 @@ impl Cluster for FakeCluster {
         let mut state = self.state.lock();
         state.faults.before_write(shard, command)?;
         state.requests.written.push((shard, command.clone()));
-        let reply = state.shards.apply(shard, command);
+        let level = state.catalog.level;
+        let reply = state.shards.apply(shard, command, level).unwrap_or_else(ShardReply::Rejected);
         state.faults.after_write(shard)?;
         Ok(reply)
     }

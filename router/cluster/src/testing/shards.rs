@@ -3,13 +3,14 @@
 //! A list version is stored in blocks of 10,000 numbers, in which a line is a number's last 4 digits. An import stages
 //! runs (ranges) of blocks or amends single ones, and then seals the version as complete. A cell is a named
 //! compare-and-swap register, and a feed is an event log. A barrier sets the minimum catalog revision for checks, and a
-//! sweep expires entries; the fake ignores both.
+//! sweep expires entries; the fake ignores both. Unlike a real shard, it does not require a version's parent to be
+//! sealed.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use dnc_core::base::ids::{Position, RequestId, ShardId, TenantId, VersionId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::number::block::{Block, BlockBuilder, BlockId};
+use dnc_core::number::block::{Block, BlockId};
 use dnc_core::shard::cell::{CellName, CoordinationCell};
 use dnc_core::shard::command::{
     BlockEdit, BlockRun, DiffCounts, SealSummary, ShardCommand, ShardRejection, ShardReply,
@@ -23,7 +24,8 @@ use dnc_core::shard::query::{QueryResponse, ShardQuery};
 use jiff::civil::Date;
 
 use super::SHARDS;
-use super::opt_outs::OptOutStore;
+use super::opt_outs::{EntryWriter, OptOutStore};
+use super::requests::{AppliedRequests, Fingerprint, RequestKey};
 
 /// The state of all shards.
 #[derive(Default)]
@@ -31,10 +33,10 @@ pub struct Shards {
     opt_outs: OptOutStore,
     /// The blocks of each version in each shard; versions share none.
     pub versions: HashMap<(ShardId, VersionId), BTreeMap<BlockId, Block>>,
-    /// Every `Drop` command so far, for assertions.
+    /// Every `Drop` command so far.
     pub dropped: Vec<(ShardId, VersionId)>,
-    /// Idempotency keys: the content hash that each request ID was first used with.
-    claims: HashMap<RequestId, u128>,
+    sealed: HashSet<(ShardId, VersionId)>,
+    requests: HashMap<ShardId, AppliedRequests>,
     /// Report counters, by request ID.
     pub report_counts: HashMap<RequestId, (TenantId, Date, Counts)>,
     /// Each shard's queue of audit batches. The fake ignores a queue's capacity unless it is 0.
@@ -49,16 +51,19 @@ pub struct Shards {
 // === impl Shards ===
 
 impl Shards {
-    /// Applies a command. Panics if the fake does not support it.
-    pub fn apply(&mut self, shard: ShardId, command: &ShardCommand) -> ShardReply {
-        if let Some(reply) = self.opt_outs.apply(shard, command) {
-            return reply;
+    /// Applies a command with the rules of a feature level. Panics if the fake does not support it.
+    pub fn apply(&mut self, shard: ShardId, command: &ShardCommand, level: u32) -> Result<ShardReply, ShardRejection> {
+        let requests = self.requests.entry(shard).or_default();
+        if let Some(result) = (EntryWriter { store: &mut self.opt_outs, requests, shard, level }).apply(command) {
+            return result;
         }
-        match command {
-            ShardCommand::Stage { version, ancestry, run, .. } => self.stage(shard, *version, ancestry, run),
-            ShardCommand::Amend { version, ancestry, edits, .. } => self.amend(shard, *version, ancestry, edits),
+        Ok(match command {
+            ShardCommand::Stage { version, ancestry, run, .. } => self.stage(shard, *version, ancestry, run)?,
+            ShardCommand::Amend { version, ancestry, edits, .. } => self.amend(shard, *version, ancestry, edits)?,
             ShardCommand::Seal { version, ancestry, .. } => {
+                self.reject_dropped(shard, *version)?;
                 self.blocks_mut(shard, *version, ancestry);
+                self.sealed.insert((shard, *version));
                 ShardReply::Sealed(self.summarize(shard, *version))
             }
             ShardCommand::Prune { keep, from, limit, .. } => self.prune(shard, keep, *from, *limit as usize),
@@ -70,18 +75,19 @@ impl Shards {
             ShardCommand::Barrier { .. } => ShardReply::Done,
             ShardCommand::Sweep { .. } => ShardReply::Swept { ended: 0, more: false },
             ShardCommand::AddCounts { request, tenant, day, counts } => {
-                self.report_counts.insert(*request, (*tenant, *day, (**counts).clone()));
-                ShardReply::Done
+                let fingerprint = Fingerprint::AddCounts(*tenant, *day, counts.clone());
+                requests.apply_once(RequestKey::shared(*request), fingerprint, || {
+                    self.report_counts.insert(*request, (*tenant, *day, (**counts).clone()));
+                    Ok(ShardReply::Done)
+                })?
             }
-            ShardCommand::ClaimRequest { request, content } => match self.claims.insert(*request, *content) {
-                Some(existing) if existing != *content => {
-                    self.claims.insert(*request, existing);
-                    ShardReply::Rejected(ShardRejection::RequestReused)
-                }
-                existing => ShardReply::Claimed { first: existing.is_none() },
-            },
+            ShardCommand::ClaimRequest { request, content } => {
+                let key = RequestKey::shared(*request);
+                let first = requests.reply(key, &Fingerprint::Claim(*content))?.is_none();
+                requests.record(key, Fingerprint::Claim(*content), ShardReply::Claimed { first })
+            }
             ShardCommand::UnclaimRequest { request } => {
-                self.claims.remove(request);
+                requests.forget(RequestKey::shared(*request));
                 ShardReply::Done
             }
             ShardCommand::AppendAudit { capacity: 0, .. } => ShardReply::Rejected(ShardRejection::JournalFull),
@@ -109,7 +115,7 @@ impl Shards {
                 ShardReply::Done
             }
             other => panic!("the fake cluster does not support {other:?}"),
-        }
+        })
     }
 
     /// Runs a query. Returns `None` if the fake does not support it.
@@ -191,14 +197,30 @@ impl Shards {
         feed.entries.push((feed.end, entry));
     }
 
-    fn stage(&mut self, shard: ShardId, version: VersionId, ancestry: &[VersionId], run: &BlockRun) -> ShardReply {
+    fn reject_dropped(&self, shard: ShardId, version: VersionId) -> Result<(), ShardRejection> {
+        if self.dropped.contains(&(shard, version)) { Err(ShardRejection::Dropped) } else { Ok(()) }
+    }
+
+    fn require_staging(&self, shard: ShardId, version: VersionId) -> Result<(), ShardRejection> {
+        self.reject_dropped(shard, version)?;
+        if self.sealed.contains(&(shard, version)) { Err(ShardRejection::Sealed) } else { Ok(()) }
+    }
+
+    fn stage(
+        &mut self,
+        shard: ShardId,
+        version: VersionId,
+        ancestry: &[VersionId],
+        run: &BlockRun,
+    ) -> Result<ShardReply, ShardRejection> {
         let parent =
             ancestry.first().and_then(|parent| self.versions.get(&(shard, *parent))).cloned().unwrap_or_default();
         let in_range = |id: &BlockId| run.first <= *id && *id <= run.last;
         let is_misplaced = |(id, _): &(BlockId, Block)| !in_range(id) || id.shard(SHARDS) != shard.0;
         if run.blocks.iter().any(is_misplaced) {
-            return ShardReply::Rejected(ShardRejection::InvalidBlocks);
+            return Err(ShardRejection::InvalidBlocks);
         }
+        self.require_staging(shard, version)?;
         let staged = self.blocks_mut(shard, version, ancestry);
         staged.retain(|id, _| !in_range(id));
         staged.extend(run.blocks.iter().cloned());
@@ -206,27 +228,32 @@ impl Shards {
         ids.extend(parent.keys().copied().filter(in_range));
         ids.sort_unstable();
         ids.dedup();
-        ShardReply::Staged(diff_blocks(staged, &parent, &ids))
+        Ok(ShardReply::Staged(diff_blocks(staged, &parent, &ids)))
     }
 
-    fn amend(&mut self, shard: ShardId, version: VersionId, ancestry: &[VersionId], edits: &[BlockEdit]) -> ShardReply {
-        let parent = ancestry.first().and_then(|parent| self.versions.get(&(shard, *parent))).cloned();
-        let (Some(parent), false) = (parent, edits.iter().any(|edit| edit.block.shard(SHARDS) != shard.0)) else {
-            return ShardReply::Rejected(ShardRejection::InvalidBlocks);
+    fn amend(
+        &mut self,
+        shard: ShardId,
+        version: VersionId,
+        ancestry: &[VersionId],
+        edits: &[BlockEdit],
+    ) -> Result<ShardReply, ShardRejection> {
+        if edits.iter().any(|edit| edit.block.shard(SHARDS) != shard.0) {
+            return Err(ShardRejection::InvalidBlocks);
+        }
+        self.require_staging(shard, version)?;
+        let parent = match ancestry.first() {
+            Some(parent) => self.versions.get(&(shard, *parent)).cloned().ok_or(ShardRejection::NoParent)?,
+            None => BTreeMap::new(),
         };
         let staged = self.blocks_mut(shard, version, ancestry);
         for BlockEdit { block, add, drop } in edits {
-            let before = parent.get(block).cloned().unwrap_or_default();
-            let mut after = BlockBuilder::new();
-            for line in before.iter().filter(|line| !drop.contains(*line)).chain(add.iter()) {
-                after.insert(line).expect("a line number is below 10,000");
-            }
-            match after.build() {
+            match staged.get(block).cloned().unwrap_or_default().edited(add, drop) {
                 after if after.is_empty() => staged.remove(block),
                 after => staged.insert(*block, after),
             };
         }
-        ShardReply::Amended(edits.iter().map(|edit| diff_blocks(staged, &parent, &[edit.block])).collect())
+        Ok(ShardReply::Amended(edits.iter().map(|edit| diff_blocks(staged, &parent, &[edit.block])).collect()))
     }
 
     /// Returns a version's blocks. A new version starts as a copy of its parent.

@@ -12,7 +12,7 @@ use dnc_core::catalog::{Change, Decision, NewRegistry};
 use dnc_core::number::PhoneNumber;
 use dnc_core::number::block::BlockBuilder;
 use dnc_core::optouts::exemption::{Basis, Exemption};
-use dnc_core::optouts::suppression::{Origin, Removal, Scope, Suppression};
+use dnc_core::optouts::suppression::{Origin, Removal, Scope, Suppression, latest_day};
 use dnc_core::registry::{RegistryKind, Settings};
 use dnc_core::shard::command::{Addition, BlockRun, ShardCommand};
 use dnc_core::verdict::{Cause, Verdict};
@@ -223,7 +223,13 @@ impl Simulation {
             .with("scope", "tenant")
             .with("requested_at", format_rfc3339(span.requested));
         self.log(person, span.id, &outcome.with("expires_at", expires_ms.map(format_rfc3339).unwrap_or_default()));
-        end_spans(&mut self.model.consents, person, now);
+        // A consent that is dated after the request remains.
+        let is_revoked = |consent: &&mut Span| {
+            consent.person == person && dnc_clock::utc_date(consent.from) <= latest_day(span.requested)
+        };
+        for consent in self.model.consents.iter_mut().filter(is_revoked) {
+            consent.until = consent.until.min(now);
+        }
         self.model.opt_outs.push(span);
     }
 
