@@ -9,15 +9,15 @@
 pub struct Usage {
     /// The total capacity, in the same unit as `total` and `own`.
     pub limit: usize,
-    /// The amount in use by all claimants.
+    /// The amount in use by all requesters.
     pub total: usize,
-    /// The amount in use by the claimant.
+    /// The amount in use by the requester.
     pub own: usize,
 }
 
 /// The kind of client that requests capacity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Claimant {
+pub enum Requester {
     /// The cluster's only tenant. It may use all of the limit.
     OnlyTenant,
     /// One of several tenants.
@@ -26,23 +26,23 @@ pub enum Claimant {
     Cluster,
 }
 
-/// Why a claim does not fit.
+/// Why a request does not fit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shortage {
     /// The limit is reached.
     Limit,
-    /// The claimant would exceed its fair share.
+    /// The requester would exceed its fair share.
     Share,
 }
 
 impl Usage {
-    /// Whether the claimant may use `amount` more.
-    pub fn check(self, claimant: Claimant, amount: usize) -> Result<(), Shortage> {
+    /// Whether the requester may use `amount` more.
+    pub fn check(self, requester: Requester, amount: usize) -> Result<(), Shortage> {
         let free = self.limit.saturating_sub(self.total);
-        let available = match claimant {
-            Claimant::OnlyTenant => free,
-            Claimant::Cluster => free.saturating_sub(self.own),
-            Claimant::Tenant => free.saturating_sub(self.limit / 16).saturating_sub(self.own),
+        let available = match requester {
+            Requester::OnlyTenant => free,
+            Requester::Cluster => free.saturating_sub(self.own),
+            Requester::Tenant => free.saturating_sub(self.limit / 16).saturating_sub(self.own),
         };
         match amount {
             _ if amount <= available => Ok(()),
@@ -56,10 +56,10 @@ impl Usage {
 mod tests {
     use super::*;
 
-    /// Takes all that the claimant can get, and returns how much that was.
-    fn exhaust(total: &mut usize, claimant: Claimant) -> usize {
+    /// Takes all that the requester can get, and returns how much that was.
+    fn exhaust(total: &mut usize, requester: Requester) -> usize {
         let mut own = 0;
-        while (Usage { limit: 1_600, total: *total, own }).check(claimant, 1).is_ok() {
+        while (Usage { limit: 1_600, total: *total, own }).check(requester, 1).is_ok() {
             (own, *total) = (own + 1, *total + 1);
         }
         own
@@ -68,13 +68,13 @@ mod tests {
     #[test]
     fn each_greedy_tenant_leaves_half_of_the_rest_and_none_takes_the_reserve() {
         let mut total = 0;
-        let taken: Vec<usize> = (0..20).map(|_| exhaust(&mut total, Claimant::Tenant)).collect();
+        let taken: Vec<usize> = (0..20).map(|_| exhaust(&mut total, Requester::Tenant)).collect();
         assert_eq!((&taken[..3], total), (&[750, 375, 188][..], 1_500));
-        assert_eq!(exhaust(&mut total, Claimant::Cluster), 50);
+        assert_eq!(exhaust(&mut total, Requester::Cluster), 50);
     }
 
     #[test]
     fn the_only_tenant_may_use_everything() {
-        assert_eq!(exhaust(&mut 0, Claimant::OnlyTenant), 1_600);
+        assert_eq!(exhaust(&mut 0, Requester::OnlyTenant), 1_600);
     }
 }

@@ -18,7 +18,7 @@ use crate::catalog::rollout::RolloutStage;
 use crate::catalog::tenant::{ListTerms, SettingsPatch};
 use crate::catalog::webhook::Webhook;
 use crate::registry::rule::Rule;
-use crate::registry::{Claim, ContentSummary, ExpiryNotice, RegistryKind, SealedKey, Settings, SyncRecord};
+use crate::registry::{ContentSummary, ExpiryNotice, RegistryKind, SealedKey, Settings, SyncLease, SyncRecord};
 
 /// A node's listen addresses, each as `host:port`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -193,10 +193,12 @@ pub enum Change {
         rule: RequestId,
     },
     /// Acquires or renews the exclusive right to sync a registry.
-    ClaimSync {
+    #[serde(rename = "ClaimSync")]
+    LeaseSync {
         registry: RegistryId,
-        /// The claiming router and the claim's expiration time.
-        claim: Claim,
+        /// The router and the lease's expiration time.
+        #[serde(rename = "claim")]
+        lease: SyncLease,
     },
     /// Records the outcome of a sync or an import.
     EndSync {
@@ -472,7 +474,7 @@ impl Change {
                 | Change::Discard { .. }
                 | Change::RemoveDiscarded { .. }
                 | Change::PutUser { event: UserEvent::SessionExtended, .. }
-                | Change::ClaimSync { .. }
+                | Change::LeaseSync { .. }
                 | Change::ScheduleSync { .. }
                 | Change::RestorePart { .. }
                 | Change::RecordExpiryNotice { .. }

@@ -132,7 +132,7 @@ pub enum CatalogRejection {
     #[serde(rename = "BadRule")]
     #[failure(kind = Invalid, code = "value_too_long")]
     InvalidRule,
-    /// The named router has an unexpired claim to sync the registry.
+    /// The named router has an unexpired lease to sync the registry.
     ///
     /// Reference: A router is already syncing this registry; wait for it to finish.
     #[error("router {0} is syncing this registry")]
@@ -144,13 +144,13 @@ pub enum CatalogRejection {
     #[error("this sync has ended")]
     #[failure(kind = Precondition, code = "sync_finished")]
     SyncEnded,
-    /// The sync claim is invalid. A correct router never proposes such a claim.
+    /// The sync lease is invalid. A correct router never proposes such a lease.
     ///
     /// Reference: An unexpected error occurred in the cluster; retry, and report it with the request ID if it persists.
     #[error("a sync claim must end after it starts")]
     #[serde(rename = "BadClaim")]
     #[failure(kind = Precondition, code = "internal")]
-    InvalidClaim,
+    InvalidLease,
     /// The active version and its predecessor cannot be discarded.
     #[error("this version is active or was active a moment ago, so it cannot be discarded")]
     #[failure(kind = Precondition, code = "version_in_use")]

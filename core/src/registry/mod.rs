@@ -30,7 +30,7 @@ pub use self::settings::{
     Settings, SubscriptionAccount,
 };
 pub use self::states::StateList;
-pub use self::sync::{Claim, ExpiryNotice, MAX_HISTORY, SyncOutcome, SyncRecord, SyncState, SyncTrigger};
+pub use self::sync::{ExpiryNotice, MAX_HISTORY, SyncLease, SyncOutcome, SyncRecord, SyncState, SyncTrigger};
 pub use self::version::{
     Additions, ContentSummary, Coverage, CoverageUnion, ImportReport, SourceFile, Version, VersionState,
 };
@@ -254,7 +254,7 @@ impl Registry {
             RegistryState::Retired
         } else if !self.settings.enabled {
             RegistryState::Inactive
-        } else if self.sync.claim_at(now_ms).is_some() {
+        } else if self.sync.lease_at(now_ms).is_some() {
             RegistryState::Syncing
         } else if self.sync.is_failing() {
             RegistryState::Error

@@ -14,7 +14,8 @@ pub const MAX_HISTORY: usize = 60;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SyncState {
     /// The lease of the router that is running a sync. It may have expired.
-    pub claim: Option<Claim>,
+    #[serde(rename = "claim")]
+    pub lease: Option<SyncLease>,
     /// When the next sync is due, in Unix milliseconds.
     pub next_ms: Option<u64>,
     /// The results of recent syncs and imports, oldest first.
@@ -51,7 +52,7 @@ impl ExpiryNotice {
 
 /// A router's exclusive lease to sync a registry. It expires unless it is renewed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Claim {
+pub struct SyncLease {
     /// The ID of the sync.
     pub sync: u128,
     /// The router's address, for display.
@@ -127,9 +128,9 @@ impl SyncState {
         self.history.push_back(record);
     }
 
-    /// Returns the claim, if it has not expired at `now_ms`.
-    pub fn claim_at(&self, now_ms: u64) -> Option<&Claim> {
-        self.claim.as_ref().filter(|claim| now_ms < claim.expires_ms)
+    /// Returns the lease, if it has not expired at `now_ms`.
+    pub fn lease_at(&self, now_ms: u64) -> Option<&SyncLease> {
+        self.lease.as_ref().filter(|lease| now_ms < lease.expires_ms)
     }
 
     /// Returns the most recent result.

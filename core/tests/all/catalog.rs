@@ -18,7 +18,7 @@ use dnc_core::catalog::{Catalog, Change, Decision, NewRegistry, NodeAddresses};
 use dnc_core::number::area::AreaSet;
 use dnc_core::registry::rule::{Pattern, Rule};
 use dnc_core::registry::{
-    Claim, ContentSummary, Coverage, ImportReport, RegistryKind, Settings, SourceFile, SyncOutcome, SyncRecord,
+    ContentSummary, Coverage, ImportReport, RegistryKind, Settings, SourceFile, SyncLease, SyncOutcome, SyncRecord,
     SyncTrigger, VersionState,
 };
 use jiff::civil::date;
@@ -48,7 +48,7 @@ enum Op {
     UpdateTenant { tenant: u8, edition: u8, terms: u8 },
     AddRule { id: u8, area: u8, tenant: u8 },
     RemoveRule(u8),
-    Claim { registry: u8, sync: u8, since: u8 },
+    SyncLease { registry: u8, sync: u8, since: u8 },
     EndSync { registry: u8, sync: u8, next: Option<u8> },
     Schedule { registry: u8, next: u8 },
 }
@@ -79,7 +79,7 @@ fn op() -> impl Strategy<Value = Op> {
             .prop_map(|(tenant, edition, terms)| Op::UpdateTenant { tenant, edition, terms }),
         2 => (0..6u8, 0..3u8, 0..4u8).prop_map(|(id, area, tenant)| Op::AddRule { id, area, tenant }),
         1 => (0..6u8).prop_map(Op::RemoveRule),
-        2 => (0..4u8, 0..4u8, 0..20u8).prop_map(|(registry, sync, since)| Op::Claim { registry, sync, since }),
+        2 => (0..4u8, 0..4u8, 0..20u8).prop_map(|(registry, sync, since)| Op::SyncLease { registry, sync, since }),
         2 => (0..4u8, 0..4u8, proptest::option::of(0..9u8))
             .prop_map(|(registry, sync, next)| Op::EndSync { registry, sync, next }),
         1 => (0..4u8, 0..9u8).prop_map(|(registry, next)| Op::Schedule { registry, next }),
@@ -200,9 +200,9 @@ impl Harness {
                 created_ms: 0,
             }),
             Op::RemoveRule(id) => Change::RemoveRule { rule: RequestId(id.into()) },
-            Op::Claim { registry, sync, since } => Change::ClaimSync {
+            Op::SyncLease { registry, sync, since } => Change::LeaseSync {
                 registry: self.registry(registry),
-                claim: Claim {
+                lease: SyncLease {
                     sync: sync.into(),
                     router: String::new(),
                     started_ms: since.into(),

@@ -24,9 +24,9 @@ use dnc_core::policy::RelationshipMonths;
 use dnc_core::registry::Format;
 use dnc_core::registry::rule::{Pattern, Rule};
 use dnc_core::registry::{
-    ChangeLimits, Claim, ContentSummary, Coverage, CoverageUnion, FetchSettings, ImportReport, ParseSettings, Registry,
-    RegistryKind, Schedule, SealedKey, Settings, SourceFile, SyncOutcome, SyncRecord, SyncState, SyncTrigger, Version,
-    VersionState, Waiver,
+    ChangeLimits, ContentSummary, Coverage, CoverageUnion, FetchSettings, ImportReport, ParseSettings, Registry,
+    RegistryKind, Schedule, SealedKey, Settings, SourceFile, SyncLease, SyncOutcome, SyncRecord, SyncState,
+    SyncTrigger, Version, VersionState, Waiver,
 };
 use dnc_core::shard::feed::{FeedEntry, FeedItem, OptOutChange, OptOutState, Violation};
 use jiff::civil::date;
@@ -128,8 +128,8 @@ fn content(coverage: Coverage) -> ContentSummary {
     }
 }
 
-fn claim() -> Claim {
-    Claim { sync: 1 << 100, router: "r:7480".into(), started_ms: 1, expires_ms: 5 }
+fn lease() -> SyncLease {
+    SyncLease { sync: 1 << 100, router: "r:7480".into(), started_ms: 1, expires_ms: 5 }
 }
 
 fn sync_record() -> SyncRecord {
@@ -178,7 +178,7 @@ fn registry() -> Registry {
         preloading: Some(VersionId(10)),
         versions: versions.into_iter().map(|version| (version.id, version)).collect(),
         sync: SyncState {
-            claim: Some(claim()),
+            lease: Some(lease()),
             next_ms: Some(9),
             history: [sync_record()].into(),
             revisions: [].into(),
@@ -461,7 +461,7 @@ pub fn changes() -> Vec<Change> {
         Change::UpdateTenant { tenant: TENANT, edition: 4, terms: terms() },
         Change::AddRule(rule(9, Pattern::Prefix(201_555))),
         Change::RemoveRule { rule: RequestId(9) },
-        Change::ClaimSync { registry, claim: claim() },
+        Change::LeaseSync { registry, lease: lease() },
         Change::EndSync { registry, record: sync_record(), next_ms: Some(9) },
         Change::ScheduleSync { registry, next_ms: 9 },
         Change::BeginRestore { backup: RequestId(6) },

@@ -30,7 +30,7 @@ use super::history::ViewParts;
 use super::{Catalog, CatalogRejection, Change, Decision};
 use crate::base::ids::TenantId;
 use crate::base::release::LEVEL_5;
-use crate::base::share::{Claimant, Shortage, Usage};
+use crate::base::share::{Requester, Shortage, Usage};
 use crate::catalog::tenant::SettingsPatch;
 use crate::codec::{self, CodecError};
 
@@ -123,7 +123,7 @@ impl Catalog {
             }
             Change::AddRule(rule) => self.add_rule(rule),
             Change::RemoveRule { rule } => self.remove_rule(rule),
-            Change::ClaimSync { registry, claim } => self.claim_sync(registry, claim),
+            Change::LeaseSync { registry, lease } => self.lease_sync(registry, lease),
             Change::EndSync { registry, record, next_ms } => self.end_sync(registry, record, next_ms),
             Change::ScheduleSync { registry, next_ms } => self.schedule_sync(registry, next_ms),
             Change::BeginRestore { backup } => self.begin_restore(backup),
@@ -191,8 +191,8 @@ impl Catalog {
         let (total, own) = owners.fold((0, 0), |(total, own), other| (total + 1, own + usize::from(other == owner)));
         // Only administrators create entries without an owner, so those have no share.
         let has_share = owner.is_some() && self.level >= LEVEL_5 && self.tenants.len() > 1;
-        let claimant = if has_share { Claimant::Tenant } else { Claimant::OnlyTenant };
-        Usage { limit, total, own }.check(claimant, 1).map_err(|shortage| match shortage {
+        let requester = if has_share { Requester::Tenant } else { Requester::OnlyTenant };
+        Usage { limit, total, own }.check(requester, 1).map_err(|shortage| match shortage {
             Shortage::Limit => CatalogRejection::Full(resource.into()),
             Shortage::Share => CatalogRejection::QuotaExceeded(resource.into()),
         })

@@ -86,7 +86,7 @@ impl Catalog {
         if !registry.retired {
             registry.retired = true;
             registry.sync.next_ms = None;
-            registry.sync.claim = None;
+            registry.sync.lease = None;
             self.bump_view_revision();
         }
         self.success()

@@ -263,7 +263,7 @@ impl Change {
                 | Change::RetireRegistry { .. }
                 | Change::BeginVersion { .. }
                 | Change::BeginRootVersion { .. }
-                | Change::ClaimSync { .. }
+                | Change::LeaseSync { .. }
                 | Change::EndSync { .. }
                 | Change::ScheduleSync { .. }
                 | Change::CreateTenant { .. }
@@ -307,5 +307,5 @@ fn is_self_contained(registry: &Registry) -> bool {
         && registry.versions.len() == usize::from(registry.active.is_some())
         && registry.previous.is_none()
         && registry.preloading.is_none()
-        && registry.sync.claim.is_none()
+        && registry.sync.lease.is_none()
 }

@@ -1,11 +1,11 @@
-//! Claims, finishes and schedules syncs, which fetch a registry's list from its source. A time-limited claim ensures
+//! Leases, finishes and schedules syncs, which fetch a registry's list from its source. A time-limited lease ensures
 //! that only one router syncs a registry at a time. Also records list expiry notices, which need feature level 5.
 
 use crate::base::ids::RegistryId;
 use crate::base::release::{EVENTS_LEVEL, LEVEL_5};
 use crate::catalog::{Catalog, CatalogRejection, Decision};
 use crate::optouts::suppression::MAX_TEXT_BYTES;
-use crate::registry::{Claim, ExpiryNotice, Registry, SyncRecord};
+use crate::registry::{ExpiryNotice, Registry, SyncLease, SyncRecord};
 
 impl Catalog {
     pub(super) fn record_expiry_notice(
@@ -23,28 +23,28 @@ impl Catalog {
         self.success()
     }
 
-    /// Acquires or renews a claim. Fails if another sync has an unexpired claim.
-    pub(super) fn claim_sync(&mut self, registry: RegistryId, claim: Claim) -> Result<Decision, CatalogRejection> {
+    /// Acquires or renews a lease. Fails if another sync has an unexpired lease.
+    pub(super) fn lease_sync(&mut self, registry: RegistryId, lease: SyncLease) -> Result<Decision, CatalogRejection> {
         let registry = self.syncable_registry(registry)?;
-        if claim.expires_ms <= claim.started_ms || claim.router.len() > MAX_TEXT_BYTES {
-            return Err(CatalogRejection::InvalidClaim);
+        if lease.expires_ms <= lease.started_ms || lease.router.len() > MAX_TEXT_BYTES {
+            return Err(CatalogRejection::InvalidLease);
         }
-        match &registry.sync.claim {
-            Some(existing) if *existing == claim => return self.success(),
-            Some(existing) if existing.sync != claim.sync && claim.started_ms < existing.expires_ms => {
+        match &registry.sync.lease {
+            Some(existing) if *existing == lease => return self.success(),
+            Some(existing) if existing.sync != lease.sync && lease.started_ms < existing.expires_ms => {
                 return Err(CatalogRejection::Syncing(existing.router.clone()));
             }
-            _ if registry.sync.history.iter().any(|record| record.sync == claim.sync) => {
+            _ if registry.sync.history.iter().any(|record| record.sync == lease.sync) => {
                 return Err(CatalogRejection::SyncEnded);
             }
             _ => {}
         }
-        registry.sync.claim = Some(claim);
+        registry.sync.lease = Some(lease);
         self.bump_revision();
         self.success()
     }
 
-    /// Records the outcome of a sync or a manual import, and releases its claim. If the cluster supports event feeds,
+    /// Records the outcome of a sync or a manual import, and releases its lease. If the cluster supports event feeds,
     /// the outcome's catalog revision is stored too.
     pub(super) fn end_sync(
         &mut self,
@@ -57,8 +57,8 @@ impl Catalog {
         if registry.sync.history.iter().any(|existing| existing.sync == record.sync) {
             return self.success();
         }
-        if registry.sync.claim.as_ref().is_some_and(|claim| claim.sync == record.sync) {
-            registry.sync.claim = None;
+        if registry.sync.lease.as_ref().is_some_and(|lease| lease.sync == record.sync) {
+            registry.sync.lease = None;
         }
         if next_ms.is_some() {
             registry.sync.next_ms = next_ms;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use dnc_core::base::ids::TenantId;
-use dnc_core::base::share::{Claimant, Shortage, Usage};
+use dnc_core::base::share::{Requester, Shortage, Usage};
 use dnc_core::catalog::Catalog;
 use parking_lot::Mutex;
 
@@ -62,17 +62,17 @@ struct Load {
 pub struct Permit {
     semaphore: Arc<FairSemaphore>,
     account: Account,
-    claimant: Claimant,
+    requester: Requester,
     amount: usize,
 }
 
 impl Account {
     /// The account's class, which determines how much of a limit it may use.
-    pub fn claimant(self, catalog: &Catalog) -> Claimant {
+    pub fn requester(self, catalog: &Catalog) -> Requester {
         match self {
-            Account::Tenant(_) | Account::Cluster if catalog.tenants.len() <= 1 => Claimant::OnlyTenant,
-            Account::Cluster => Claimant::Cluster,
-            Account::Tenant(_) | Account::Anonymous(_) => Claimant::Tenant,
+            Account::Tenant(_) | Account::Cluster if catalog.tenants.len() <= 1 => Requester::OnlyTenant,
+            Account::Cluster => Requester::Cluster,
+            Account::Tenant(_) | Account::Anonymous(_) => Requester::Tenant,
         }
     }
 }
@@ -88,19 +88,19 @@ impl FairSemaphore {
         self.limit
     }
 
-    /// Claims an amount for an account.
+    /// Reserves an amount for an account.
     pub fn try_acquire(
         self: &Arc<Self>,
         account: Account,
         amount: usize,
         catalog: &Catalog,
     ) -> Result<Permit, Shortfall> {
-        let claimant = account.claimant(catalog);
-        self.add(account, claimant, amount, 1)?;
-        Ok(Permit { semaphore: Arc::clone(self), account, claimant, amount })
+        let requester = account.requester(catalog);
+        self.add(account, requester, amount, 1)?;
+        Ok(Permit { semaphore: Arc::clone(self), account, requester, amount })
     }
 
-    fn add(&self, account: Account, claimant: Claimant, amount: usize, permits: usize) -> Result<(), Shortfall> {
+    fn add(&self, account: Account, requester: Requester, amount: usize, permits: usize) -> Result<(), Shortfall> {
         let Ledger { total, by_account } = &mut *self.ledger.lock();
         let account_load = by_account.get_mut(&account);
         let usage = Usage {
@@ -108,7 +108,7 @@ impl FairSemaphore {
             total: total.amount,
             own: account_load.as_ref().map_or(0, |account_load| account_load.amount),
         };
-        if let Err(shortage) = usage.check(claimant, amount) {
+        if let Err(shortage) = usage.check(requester, amount) {
             let load = account_load.filter(|_| shortage == Shortage::Share).unwrap_or(total);
             let retry_after = load.retries.next_delay(self.started.elapsed(), load.released_permits, load.permits);
             return Err(Shortfall { shortage, retry_after });
@@ -125,7 +125,7 @@ impl Permit {
     /// Increases the permit to at least this amount.
     pub fn grow_to(&mut self, amount: usize) -> Result<(), Shortfall> {
         if amount > self.amount {
-            self.semaphore.add(self.account, self.claimant, amount - self.amount, 0)?;
+            self.semaphore.add(self.account, self.requester, amount - self.amount, 0)?;
             self.amount = amount;
         }
         Ok(())

@@ -157,7 +157,7 @@ fn with_active_version_only(registry: &Registry) -> Registry {
     registry.versions.retain(|id, _| Some(*id) == registry.active);
     registry.versions.values_mut().for_each(|version| version.ancestry.clear());
     let sync =
-        SyncState { claim: None, revisions: Default::default(), expiry: None, ..std::mem::take(&mut registry.sync) };
+        SyncState { lease: None, revisions: Default::default(), expiry: None, ..std::mem::take(&mut registry.sync) };
     Registry { previous: None, preloading: None, sync, ..registry }
 }
 
@@ -172,8 +172,8 @@ mod tests {
     use dnc_core::number::area::{Area, AreaSet};
     use dnc_core::registry::rule::Pattern;
     use dnc_core::registry::{
-        Claim, ContentSummary, Coverage, FetchSettings, ImportReport, RegistryKind, Schedule, SealedKey, Settings,
-        SourceFile, SyncOutcome, SyncRecord, SyncTrigger,
+        ContentSummary, Coverage, FetchSettings, ImportReport, RegistryKind, Schedule, SealedKey, Settings, SourceFile,
+        SyncLease, SyncOutcome, SyncRecord, SyncTrigger,
     };
     use jiff::civil::date;
 
@@ -226,8 +226,8 @@ mod tests {
             message: String::new(),
         };
         apply_ok(&mut catalog, Change::EndSync { registry, record, next_ms: Some(9) });
-        let claim = Claim { sync: 3, router: "r".into(), started_ms: 1, expires_ms: 5 };
-        apply_ok(&mut catalog, Change::ClaimSync { registry, claim });
+        let lease = SyncLease { sync: 3, router: "r".into(), started_ms: 1, expires_ms: 5 };
+        apply_ok(&mut catalog, Change::LeaseSync { registry, lease });
         let areas = BTreeMap::from([(registry, AreaSet::Only(BTreeSet::from([area])))]);
         let terms = ListTerms { subscriptions: Subscriptions::Only(areas), requires: RequiredCoverage::default() };
         apply_ok(&mut catalog, Change::CreateTenant { name: "acme".into(), terms });
@@ -276,6 +276,6 @@ mod tests {
         let (before, after) = (&old.registries[&RegistryId(1)], &new.registries[&RegistryId(1)]);
         assert_eq!(after.active_version(), before.active_version());
         assert_eq!((&after.settings, &after.sync.history), (&before.settings, &before.sync.history));
-        assert_eq!((after.versions.len(), after.sync.claim.is_none()), (1, true));
+        assert_eq!((after.versions.len(), after.sync.lease.is_none()), (1, true));
     }
 }

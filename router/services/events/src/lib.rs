@@ -95,7 +95,7 @@ impl Events {
         let usage =
             Usage { limit, total: limit - self.slots.available_permits(), own: self.hub.subscriber_count(tenant) };
         usage
-            .check(Account::Tenant(tenant).claimant(&self.hub.cluster.snapshot().catalog), 1)
+            .check(Account::Tenant(tenant).requester(&self.hub.cluster.snapshot().catalog), 1)
             .map_err(|_| Error::TooManySubscribers)?;
         let slot = Arc::clone(&self.slots).try_acquire_owned().map_err(|_| Error::TooManySubscribers)?;
         let may_see_calls = principal.roles().any(|role| role.permissions().contains(&Permission::Compliance));

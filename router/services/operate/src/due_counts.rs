@@ -44,13 +44,13 @@ impl DueCounts {
         let users =
             catalog.tenants.values().filter(|tenant| tenant.options.has_reassigned_answers).map(|tenant| tenant.id);
         let tenants = Vec::from_iter(users.filter(|id| only.is_none_or(|only| only == *id)));
-        let claim = |tenant: &&TenantId| {
+        let start_if_due = |tenant: &&TenantId| {
             let mut all = self.latest.lock();
             let latest = all.entry(**tenant).or_default();
             latest.reuse_until < Some(Instant::now()) && !std::mem::replace(&mut latest.is_running, true)
         };
         let tasks =
-            Vec::from_iter(tenants.iter().filter(claim).map(|tenant| tokio::spawn(self.clone().count(*tenant))));
+            Vec::from_iter(tenants.iter().filter(start_if_due).map(|tenant| tokio::spawn(self.clone().count(*tenant))));
         let _ = timeout(MAX_WAIT, futures::future::join_all(tasks)).await;
         tenants.into_iter().map(|tenant| (tenant, self.latest.lock()[&tenant].count)).collect()
     }

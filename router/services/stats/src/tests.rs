@@ -14,7 +14,7 @@ use dnc_core::catalog::tenant::{ListTerms, RequiredCoverage, Subscriptions};
 use dnc_core::catalog::{Change, Decision, NewRegistry};
 use dnc_core::number::area::AreaSet;
 use dnc_core::registry::{
-    Claim, ContentSummary, Coverage, ImportReport, RegistryKind, SourceFile, SyncOutcome, SyncRecord, SyncTrigger,
+    ContentSummary, Coverage, ImportReport, RegistryKind, SourceFile, SyncLease, SyncOutcome, SyncRecord, SyncTrigger,
 };
 use dnc_core::shard::counts::Counts;
 use dnc_proto::internal::{Replica, ReplicasResponse, Warmed};
@@ -189,8 +189,8 @@ async fn reports_include_list_ages_and_sizes() {
     let old = today().checked_sub(jiff::Span::new().days(40)).expect("a day");
     load_list(&fake, federal, old, 1_234);
     record_sync(&fake, federal, 1, now_ms());
-    let claim = Claim { sync: 2, router: "r".into(), started_ms: now_ms(), expires_ms: now_ms() + 60_000 };
-    fake.change(Change::ClaimSync { registry: federal, claim });
+    let lease = SyncLease { sync: 2, router: "r".into(), started_ms: now_ms(), expires_ms: now_ms() + 60_000 };
+    fake.change(Change::LeaseSync { registry: federal, lease });
     fake.add_opt_out_count(RegistryId(2), DEFAULT_TENANT_ID, 5);
     let reports = reports(&fake);
     let report = reports.compliance(DEFAULT, Period::day(today())).await.expect("a report");

@@ -128,7 +128,7 @@ pub fn change_outcome(change: &Change, catalog: &Catalog) -> RecordOutcome {
         | Change::Preload { .. }
         | Change::Discard { .. }
         | Change::RemoveDiscarded { .. }
-        | Change::ClaimSync { .. }
+        | Change::LeaseSync { .. }
         | Change::ScheduleSync { .. }
         | Change::RestorePart { .. }
         | Change::RecordExpiryNotice { .. }

@@ -1,9 +1,9 @@
-//! Decides what the sync scheduler must do for each registry, as a pure function of the catalog and the time. A claim
+//! Decides what the sync scheduler must do for each registry, as a pure function of the catalog and the time. A lease
 //! is a router's lease on syncing a registry.
 
 use dnc_core::base::ids::RegistryId;
 use dnc_core::catalog::Catalog;
-use dnc_core::registry::{Claim, Registry, SyncOutcome, SyncRecord, SyncTrigger};
+use dnc_core::registry::{Registry, SyncLease, SyncOutcome, SyncRecord, SyncTrigger};
 
 use crate::schedule::Schedule;
 
@@ -14,7 +14,7 @@ pub enum DueAction {
     Schedule(RegistryId, u64),
     /// Start a sync of the registry.
     Sync(RegistryId),
-    /// Record the failure of a sync whose claim expired.
+    /// Record the failure of a sync whose lease expired.
     RecordAbandoned(RegistryId, SyncRecord),
 }
 
@@ -28,11 +28,11 @@ fn actions_for(registry: &Registry, now_ms: u64) -> Vec<DueAction> {
     if registry.retired {
         return actions;
     }
-    if let Some(claim) = &registry.sync.claim {
-        if now_ms < claim.expires_ms {
+    if let Some(lease) = &registry.sync.lease {
+        if now_ms < lease.expires_ms {
             return actions;
         }
-        actions.push(DueAction::RecordAbandoned(registry.id, abandoned_record(registry, claim, now_ms)));
+        actions.push(DueAction::RecordAbandoned(registry.id, abandoned_record(registry, lease, now_ms)));
     }
     let can_sync = registry.settings.enabled && !registry.kind.is_internal() && registry.settings.fetch.is_some();
     if can_sync {
@@ -65,13 +65,13 @@ pub fn state_after_abort(registry: &Registry) -> &'static str {
     if registry.active.is_some() { "the previous list remains active" } else { "the registry has no active list yet" }
 }
 
-/// Builds the history record of a sync whose claim expired.
-fn abandoned_record(registry: &Registry, claim: &Claim, now_ms: u64) -> SyncRecord {
+/// Builds the history record of a sync whose lease expired.
+fn abandoned_record(registry: &Registry, lease: &SyncLease, now_ms: u64) -> SyncRecord {
     SyncRecord {
-        sync: claim.sync,
+        sync: lease.sync,
         // The actual trigger was lost with the router. A scheduled sync is still due, and will run again.
         trigger: SyncTrigger::Schedule,
-        started_ms: claim.started_ms,
+        started_ms: lease.started_ms,
         completed_ms: now_ms,
         outcome: SyncOutcome::Failed,
         version: None,
@@ -80,7 +80,7 @@ fn abandoned_record(registry: &Registry, claim: &Claim, now_ms: u64) -> SyncReco
         unchanged: 0,
         message: format!(
             "router {} stopped or was disconnected before the sync finished; {}",
-            claim.router,
+            lease.router,
             state_after_abort(registry)
         ),
     }
@@ -133,12 +133,12 @@ mod tests {
     }
 
     #[test]
-    fn sync_is_recorded_as_abandoned_once_its_claim_expires() {
+    fn sync_is_recorded_as_abandoned_once_its_lease_expires() {
         let fake = FakeCluster::bootstrapped();
         let id = configure(&fake, scheduled_settings());
         fake.change(Change::ScheduleSync { registry: id, next_ms: DUE_MS });
-        let claim = Claim { sync: 7, router: "r1:1".into(), started_ms: DUE_MS, expires_ms: DUE_MS + 60_000 };
-        fake.change(Change::ClaimSync { registry: id, claim });
+        let lease = SyncLease { sync: 7, router: "r1:1".into(), started_ms: DUE_MS, expires_ms: DUE_MS + 60_000 };
+        fake.change(Change::LeaseSync { registry: id, lease });
         assert_eq!(actions_at(&fake, DUE_MS + 59_999), []);
         let actions = actions_at(&fake, DUE_MS + 60_000);
         let [DueAction::RecordAbandoned(abandoned, record), DueAction::Sync(due)] = &actions[..] else {

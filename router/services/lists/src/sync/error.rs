@@ -40,11 +40,11 @@ pub enum Error {
         /// The limit on concurrent syncs.
         max: usize,
     },
-    /// The meta group, which stores the cluster's catalog, rejected this router's claim (lease) on the sync.
+    /// The meta group, which stores the cluster's catalog, rejected this router's lease on the sync.
     #[error("{0}")]
     #[failure(kind = rejection_kind(_0), reason_of = _0)]
     Rejected(CatalogRejection),
-    /// The claim may or may not have been committed.
+    /// The lease may or may not have been committed.
     #[error("the meta group did not confirm in time; check whether the sync is running before you start it again")]
     #[failure(kind = Unavailable, code = "outcome_unknown")]
     Unconfirmed,

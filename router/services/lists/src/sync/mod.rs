@@ -1,7 +1,7 @@
 //! Syncs: download a registry's lists from its source and import them, on a schedule or on request. Only one router
 //! syncs a registry at a time.
 //!
-//! [`Syncs::tick`] finds due registries ([`due`]), takes a lease on each ([`claim`]) and runs the sync ([`run`]). A
+//! [`Syncs::tick`] finds due registries ([`due`]), takes a lease on each ([`lease`]) and runs the sync ([`run`]). A
 //! sync lists the source's files ([`source`]), groups them ([`series`]), downloads the needed ones ([`select`],
 //! [`download`], [`retry`]) and imports them. The result goes into the registry's history. The active list is never
 //! modified in place: an import replaces it atomically or not at all.
@@ -11,11 +11,11 @@
 
 mod ages;
 mod cache;
-mod claim;
 mod download;
 mod due;
 mod error;
 pub(crate) mod ftc;
+mod lease;
 mod lookup;
 mod progress;
 mod retry;
@@ -46,9 +46,9 @@ use uuid::Uuid;
 
 pub use self::ages::{NOTICE_DAYS, list_ages, monitor_ages};
 use self::cache::FileInfoCache;
-use self::claim::SyncClaim;
 use self::due::DueAction;
 pub use self::error::Error;
+use self::lease::HeldLease;
 use self::progress::ProgressHandle;
 pub use self::progress::SyncProgress;
 use self::run::{SyncResult, SyncRun};
@@ -142,7 +142,7 @@ impl Syncs {
         Self { secrets, ..self }
     }
 
-    /// Sets the address that identifies this router in its claims (leases on syncs).
+    /// Sets the address that identifies this router in its leases on syncs.
     pub fn with_address(self, router_address: &str) -> Self {
         Self { router_address: router_address.into(), ..self }
     }
@@ -216,10 +216,10 @@ impl Syncs {
 
     /// Returns the registry's sync in progress on any router.
     pub fn running(&self, registry: &Registry) -> Option<SyncStatus> {
-        let claim = registry.sync.claim_at((self.clock)())?;
+        let lease = registry.sync.lease_at((self.clock)())?;
         let local = self.shared.running.lock().get(&registry.id).cloned();
-        let progress = local.filter(|(sync_id, _)| *sync_id == claim.sync).map(|(_, handle)| handle.get());
-        Some(SyncStatus { sync_id: claim.sync, router: claim.router.clone(), started_ms: claim.started_ms, progress })
+        let progress = local.filter(|(sync_id, _)| *sync_id == lease.sync).map(|(_, handle)| handle.get());
+        Some(SyncStatus { sync_id: lease.sync, router: lease.router.clone(), started_ms: lease.started_ms, progress })
     }
 
     /// Waits for a sync's history record. Returns `None` after `timeout`, which is capped at 10 seconds.
@@ -236,7 +236,7 @@ impl Syncs {
     pub async fn drain(&self, deadline: Instant) {
         let all_slots =
             u32::try_from(self.options.sync.max_at_once).expect("max_at_once was validated with the options");
-        // If a sync does not exit in time, another router takes over when its claim expires.
+        // If a sync does not exit in time, another router takes over when its lease expires.
         let _ = tokio::time::timeout_at(deadline, self.slots.acquire_many(all_slots)).await;
     }
 
@@ -247,7 +247,7 @@ impl Syncs {
         snapshot.ok().and_then(|snapshot| find(&snapshot.catalog)).ok_or(Error::UnknownRegistry)
     }
 
-    /// Claims a registry and spawns its sync.
+    /// Leases a registry and spawns its sync.
     async fn spawn_sync(&self, registry: &Registry, trigger: SyncTrigger) -> Result<SyncHandle, Error> {
         let name = || registry.name.clone();
         if registry.kind.is_internal() {
@@ -266,8 +266,8 @@ impl Syncs {
         let permit = Arc::clone(&self.slots).try_acquire_owned().map_err(|_| Error::TooManySyncs { max })?;
         let sync_id = Uuid::now_v7().as_u128();
         let cluster = self.cluster.clone();
-        let claim =
-            SyncClaim::acquire(cluster, registry.id, sync_id, self.router_address.to_string(), self.clock).await?;
+        let lease =
+            HeldLease::acquire(cluster, registry.id, sync_id, self.router_address.to_string(), self.clock).await?;
         let progress = ProgressHandle::default();
         self.shared.running.lock().insert(registry.id, (sync_id, progress.clone()));
         let guard = RunningGuard { shared: Arc::clone(&self.shared), registry: registry.id, _permit: permit };
@@ -275,16 +275,16 @@ impl Syncs {
         let (syncs, registry) = (self.clone(), registry.clone());
         let handle = SyncHandle { registry: registry.id, name: registry.name.clone(), sync_id };
         tokio::spawn(actor::inherit(async move {
-            let started_ms = claim.started_ms();
-            let result = syncs.run_sync(&registry, claim, &progress).await;
+            let started_ms = lease.started_ms();
+            let result = syncs.run_sync(&registry, lease, &progress).await;
             syncs.record_result(&registry, sync_id, trigger, started_ms, result).await;
             drop(guard);
         }));
         Ok(handle)
     }
 
-    /// Runs a sync until it finishes, loses its claim or times out, or the router shuts down.
-    async fn run_sync(&self, registry: &Registry, mut claim: SyncClaim, progress: &ProgressHandle) -> SyncResult {
+    /// Runs a sync until it finishes, loses its lease or times out, or the router shuts down.
+    async fn run_sync(&self, registry: &Registry, mut lease: HeldLease, progress: &ProgressHandle) -> SyncResult {
         let Some(fetch) = &registry.settings.fetch else {
             return SyncResult::failed("the registry has no source URL");
         };
@@ -305,7 +305,7 @@ impl Syncs {
             file_cache: &self.shared.file_cache,
             progress,
             stop: &stop,
-            started_ms: claim.started_ms(),
+            started_ms: lease.started_ms(),
         };
         let running = sync_run.run(registry, &fetch.url, key.as_deref());
         tokio::pin!(running);
@@ -314,7 +314,7 @@ impl Syncs {
                 let reason = "this router is shutting down";
                 return if self.stop.is_cancelled() { result.with_abort_reason(reason, registry) } else { result };
             }
-            reason = claim.keep_alive() => reason,
+            reason = lease.keep_alive() => reason,
             () = sleep(Duration::from_secs(self.options.sync.limit_s)) => "the sync timed out".into(),
         };
         stop.cancel();
@@ -359,7 +359,7 @@ impl Syncs {
                 Err(error) => debug!(%error, "failed to record sync result"),
             }
         }
-        // The claim will expire, and the router that notices records the sync as abandoned.
+        // The lease will expire, and the router that notices records the sync as abandoned.
         warn!(registry = registry.name, "sync result was not recorded");
     }
 

@@ -1,7 +1,7 @@
 //! End-to-end sync tests, with fault injection in the list sources and the in-memory cluster.
 
-mod claims;
 mod http;
+mod leases;
 mod lookups;
 mod s3;
 mod server;

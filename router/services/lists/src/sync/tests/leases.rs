@@ -1,9 +1,9 @@
-//! Tests of sync scheduling, claims (a router's exclusive lease on a sync) and takeover after a failure.
+//! Tests of sync scheduling, leases and takeover after a failure.
 //!
 //! `never_ready` stalls a sync before activation, and `next_ms: 1` makes one overdue.
 
 use dnc_cluster::testing::ProposalLoss;
-use dnc_core::registry::{Claim, Schedule, VersionState};
+use dnc_core::registry::{Schedule, SyncLease, VersionState};
 
 use super::*;
 
@@ -45,7 +45,7 @@ async fn due_registry_is_synced_and_rescheduled() {
     let next_ms = fixture.registry().sync.next_ms.expect("scheduled");
     assert!(next_ms > now_ms && next_ms <= now_ms + 25 * 3_600_000);
     fixture.syncs.tick(next_ms - 1).await;
-    assert_eq!(fixture.registry().sync.claim, None);
+    assert_eq!(fixture.registry().sync.lease, None);
     fixture.syncs.tick(next_ms).await;
     let record = wait_for_record(&fixture).await;
     assert_eq!(
@@ -54,12 +54,12 @@ async fn due_registry_is_synced_and_rescheduled() {
         "{record:?}"
     );
     let registry = fixture.registry();
-    assert_eq!(registry.sync.claim, None);
+    assert_eq!(registry.sync.lease, None);
     assert!(registry.sync.next_ms.is_some_and(|next_ms| next_ms > now_ms));
 }
 
 #[tokio::test]
-async fn router_with_scheduling_disabled_does_not_claim() {
+async fn router_with_scheduling_disabled_does_not_lease() {
     let dir = tempfile::tempdir().expect("temp dir");
     std::fs::write(dir.path().join(list_name("201")), LIST).expect("written");
     let url = format!("file://{}", dir.path().display());
@@ -68,11 +68,11 @@ async fn router_with_scheduling_disabled_does_not_claim() {
     let id = fixture.registry().id;
     fixture.fake.change(Change::ScheduleSync { registry: id, next_ms: 1 });
     fixture.syncs.tick(clock::now_ms()).await;
-    assert_eq!(fixture.registry().sync.claim, None);
+    assert_eq!(fixture.registry().sync.lease, None);
 }
 
 #[tokio::test(start_paused = true)]
-async fn second_router_gets_an_error_that_names_the_claim_holder() {
+async fn second_router_gets_an_error_that_names_the_lease_holder() {
     let dir = tempfile::tempdir().expect("temp dir");
     let first = setup(&dir);
     first.fake.never_ready();
@@ -89,12 +89,12 @@ async fn second_router_gets_an_error_that_names_the_claim_holder() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_router_that_loses_its_claim_stops_before_it_activates() {
+async fn a_router_that_loses_its_lease_stops_before_it_activates() {
     let dir = tempfile::tempdir().expect("temp dir");
     let fixture = setup(&dir);
     fixture.fake.never_ready();
     fixture.syncs.start("federal").await.expect("started");
-    fixture.fake.lose_proposals(|change| matches!(change, Change::ClaimSync { .. }).then_some(ProposalLoss::Request));
+    fixture.fake.lose_proposals(|change| matches!(change, Change::LeaseSync { .. }).then_some(ProposalLoss::Request));
     let record = wait_for_record(&fixture).await;
     assert_eq!(record.outcome, SyncOutcome::Failed);
     assert!(record.message.contains("claim"), "{}", record.message);
@@ -129,8 +129,8 @@ async fn abandoned_sync_is_recorded_and_taken_over() {
     let id = fixture.registry().id;
     fixture.fake.change(Change::ScheduleSync { registry: id, next_ms: 1 });
     let now_ms = clock::now_ms();
-    let claim = Claim { sync: 7, router: "gone:1".into(), started_ms: now_ms - 60_001, expires_ms: now_ms - 1 };
-    fixture.fake.change(Change::ClaimSync { registry: id, claim });
+    let lease = SyncLease { sync: 7, router: "gone:1".into(), started_ms: now_ms - 60_001, expires_ms: now_ms - 1 };
+    fixture.fake.change(Change::LeaseSync { registry: id, lease });
     fixture.syncs.tick(now_ms).await;
     let cluster = fixture.fake.shared();
     let snapshot = cluster.wait_for(MAX_WAIT, |catalog| catalog.registries[&id].sync.history.len() == 2);
