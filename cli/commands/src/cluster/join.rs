@@ -1,11 +1,13 @@
 //! `dnc cluster join`: explains how to add a node, or waits for one to join.
 
+use std::ops::ControlFlow;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail};
 use dnc_proto::v1::ClusterNode;
+use dnc_retry::{RetryPolicy, retry};
 use serde_json::json;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::text;
 use crate::args::{ClientArgs, OutputFormat};
@@ -40,21 +42,18 @@ pub async fn run(args: JoinArgs) -> Result<()> {
     }
     let client = connect(&args.client_args)?;
     let deadline = Instant::now() + text::timeout(args.timeout_s);
-    loop {
+    let poll = || async {
         // Ignore errors: the next poll retries.
         let nodes = client.list_nodes().await.map(|response| response.nodes).unwrap_or_default();
-        let found = nodes.into_iter().find(|node| matches_node(node, target));
-        if let Some(node) = found.as_ref().filter(|node| node.answers) {
-            return args.client_args.output.print(node, print_joined);
+        match nodes.into_iter().find(|node| matches_node(node, target)) {
+            Some(node) if node.answers => ControlFlow::Break(node),
+            found => ControlFlow::Continue(found),
         }
-        ensure!(
-            Instant::now() < deadline,
-            match &found {
-                Some(node) => format!("node {} has joined, but is not responding", node.node),
-                None => format!("{target} has not joined; check its log to see whether it can reach the meta voters"),
-            }
-        );
-        sleep(POLL_INTERVAL).await;
+    };
+    match retry(RetryPolicy::fixed(POLL_INTERVAL), None, Some(deadline), poll).await {
+        Ok(node) => args.client_args.output.print(&node, print_joined),
+        Err(Some(node)) => bail!("node {} has joined, but is not responding", node.node),
+        Err(None) => bail!("{target} has not joined; check its log to see whether it can reach the meta voters"),
     }
 }
 

@@ -1,12 +1,14 @@
 //! Waits for a plan (a set of replica moves) to finish, with a progress bar on stderr if that is a terminal.
 
+use std::ops::ControlFlow;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail};
 use dnc_client::Client;
 use dnc_proto::v1::{PlanHistory, PlanProgress};
+use dnc_retry::{RetryPolicy, retry};
 use indicatif::{ProgressBar, ProgressStyle};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::text;
 
@@ -31,23 +33,21 @@ pub async fn wait_for_plan(client: &Client, plan: &PlanProgress, args: &WaitArgs
     let style = ProgressStyle::with_template("{prefix} [{bar:30}] {pos}/{len} moves  {msg}");
     bar.set_style(style.context("failed to create the progress bar")?.progress_chars("=> "));
     bar.set_prefix(plan.why.clone());
-    loop {
+    let poll = || async {
         // Ignore errors and poll again: the plan does not depend on the router.
-        if let Ok(history) = client.plan_history().await {
-            let progress =
-                find_plan(history, &plan.plan_id).context("the plan is no longer in the cluster's history")?;
-            if progress.ended_at.is_some() {
-                bar.finish_and_clear();
-                return Ok(progress);
-            }
-            bar.set_position(u64::from(progress.done));
-            bar.set_message(format_remaining(&progress));
+        let Ok(history) = client.plan_history().await else { return ControlFlow::Continue(()) };
+        let Some(progress) = find_plan(history, &plan.plan_id) else { return ControlFlow::Break(None) };
+        if progress.ended_at.is_some() {
+            bar.finish_and_clear();
+            return ControlFlow::Break(Some(progress));
         }
-        ensure!(
-            Instant::now() < deadline,
-            "timed out waiting for the plan, which is still running; see `dnc cluster history`"
-        );
-        sleep(POLL_INTERVAL).await;
+        bar.set_position(u64::from(progress.done));
+        bar.set_message(format_remaining(&progress));
+        ControlFlow::Continue(())
+    };
+    match retry(RetryPolicy::fixed(POLL_INTERVAL), None, Some(deadline), poll).await {
+        Ok(progress) => progress.context("the plan is no longer in the cluster's history"),
+        Err(()) => bail!("timed out waiting for the plan, which is still running; see `dnc cluster history`"),
     }
 }
 
