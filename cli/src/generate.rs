@@ -69,7 +69,7 @@ struct Summary {
 pub fn run(args: &GenerateArgs) -> Result<ExitCode> {
     let started = Instant::now();
     let list = NationalList::new(args.seed, args.numbers).context("invalid --numbers")?;
-    let out = args.out.as_ref().filter(|path| !output::claim_if_stdout(path));
+    let out = args.out.as_ref().filter(|path| !output::reserve_if_stdout(path));
     let bytes = match out {
         Some(path) => {
             let file = File::create(path).with_context(|| format!("failed to create {}", path.display()))?;

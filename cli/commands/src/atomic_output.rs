@@ -27,7 +27,7 @@ impl AtomicOutput {
 
     /// Creates a file with the permissions `mode`, minus the umask. Writes to stdout if `path` is `-`.
     pub fn with_mode(path: PathBuf, mode: u32) -> Result<AtomicOutput> {
-        if output::claim_if_stdout(&path) {
+        if output::reserve_if_stdout(&path) {
             return Ok(AtomicOutput::Stdout);
         }
         let temp_path = PathBuf::from(format!("{}.part", path.display()));

@@ -20,23 +20,23 @@ pub use crate::table::Table;
 pub const EXIT_FAILED: u8 = 2;
 
 /// Set when an output file is written to stdout, so that messages do not get mixed into it.
-static STDOUT_CLAIMED: AtomicBool = AtomicBool::new(false);
+static STDOUT_RESERVED: AtomicBool = AtomicBool::new(false);
 
 /// Returns whether the output path is `-` (stdout). If so, all later messages go to stderr.
-pub fn claim_if_stdout(path: &Path) -> bool {
+pub fn reserve_if_stdout(path: &Path) -> bool {
     let is_stdout = path.as_os_str() == "-";
-    STDOUT_CLAIMED.fetch_or(is_stdout, Ordering::Relaxed);
+    STDOUT_RESERVED.fetch_or(is_stdout, Ordering::Relaxed);
     is_stdout
 }
 
 /// Opens a file to write, or stdout for `-`.
 pub fn open(path: &Path, options: &OpenOptions) -> io::Result<File> {
-    if claim_if_stdout(path) { io::stdout().as_fd().try_clone_to_owned().map(File::from) } else { options.open(path) }
+    if reserve_if_stdout(path) { io::stdout().as_fd().try_clone_to_owned().map(File::from) } else { options.open(path) }
 }
 
 /// Prints a line on stdout.
 pub fn line(text: impl Display) -> Result<()> {
-    if STDOUT_CLAIMED.load(Ordering::Relaxed) {
+    if STDOUT_RESERVED.load(Ordering::Relaxed) {
         note(text);
         return Ok(());
     }

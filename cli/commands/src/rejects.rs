@@ -15,7 +15,7 @@ use crate::output;
 pub fn prepare(path: &Path, inputs: &[PathBuf]) -> Result<()> {
     ensure_not_input(path, inputs)?;
     // Never delete stdout, a device or a symlink.
-    if output::claim_if_stdout(path)
+    if output::reserve_if_stdout(path)
         || path.symlink_metadata().is_ok_and(|metadata| !metadata.is_file() && !metadata.is_dir())
     {
         return Ok(());
@@ -28,7 +28,7 @@ pub fn prepare(path: &Path, inputs: &[PathBuf]) -> Result<()> {
 
 /// Fails if writing to `path` would overwrite an input file.
 fn ensure_not_input(path: &Path, inputs: &[PathBuf]) -> Result<()> {
-    if output::claim_if_stdout(path) {
+    if output::reserve_if_stdout(path) {
         return Ok(());
     }
     let Ok(canonical) = path.canonicalize() else { return Ok(()) };
