@@ -36,7 +36,7 @@ pub const DEV_FILTER: &str = "warn,openraft=error,openraft::raft=off,openraft::c
 /// are not traced.
 const TRACED_CRATES: [&str; 5] = ["dnc_router", "dnc_node", "dnc_meta", "dnc_meta_client", "dnc_consensus"];
 /// The crates that make up the router. A filter directive for `dnc_router` also applies to them.
-const ROUTER_CRATES: [&str; 24] = [
+const ROUTER_CRATES: [&str; 25] = [
     "dnc_api",
     "dnc_audit",
     "dnc_backup",
@@ -46,6 +46,7 @@ const ROUTER_CRATES: [&str; 24] = [
     "dnc_console",
     "dnc_events",
     "dnc_files",
+    "dnc_history",
     "dnc_imports",
     "dnc_integrations",
     "dnc_keyring",
@@ -184,7 +185,7 @@ fn expand_filter(filter: &str) -> String {
         + &expand("dnc_router", &ROUTER_CRATES)
         + &expand("dnc_admin", &["dnc_backup", "dnc_operate", "dnc_stats", "dnc_tenants"])
         + &expand("dnc_audit", &["dnc_compliance"])
-        + &expand("dnc_optouts", &["dnc_imports"])
+        + &expand("dnc_optouts", &["dnc_history", "dnc_imports"])
         + &expand("dnc_reports", &["dnc_stats"])
         + &expand("dnc_server", &["dnc_transport"])
         + filter
@@ -217,7 +218,7 @@ mod tests {
     fn filter_for_a_crate_of_an_earlier_release_applies_to_its_successor() {
         assert_eq!(expand_filter("dnc_server=debug"), "dnc_transport=debug,dnc_server=debug");
         assert_eq!(expand_filter("dnc_reports"), "dnc_stats,dnc_reports");
-        assert_eq!(expand_filter("dnc_optouts=trace"), "dnc_imports=trace,dnc_optouts=trace");
+        assert_eq!(expand_filter("dnc_optouts=trace"), "dnc_history=trace,dnc_imports=trace,dnc_optouts=trace");
     }
 
     #[test]

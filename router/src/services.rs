@@ -12,6 +12,7 @@ use dnc_compliance::{ComplianceApi, ComplianceService};
 use dnc_core::catalog::access::ApiKey;
 use dnc_events::webhooks::Webhooks;
 use dnc_events::{Events, EventsApi, Reviews};
+use dnc_history::HistoryApi;
 use dnc_keyring::secrets::Secrets;
 use dnc_lists::ListsApi;
 use dnc_lists::import::Imports;
@@ -96,6 +97,7 @@ impl Services {
         let all: Vec<Arc<dyn Service>> = vec![
             lists.clone(),
             opt_outs.clone(),
+            Arc::new(HistoryApi { history: suppressions.history() }),
             Arc::new(ImportsApi { suppressions: suppressions.clone(), exemptions: exemptions.clone() }),
             Arc::new(ScrubApi { results }),
             Arc::new(TenantsApi {

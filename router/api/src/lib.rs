@@ -9,6 +9,7 @@ mod attribution;
 mod call;
 mod context;
 mod error;
+pub mod fields;
 pub mod generated;
 pub mod grpc;
 pub mod layouts;

@@ -19,6 +19,16 @@ use crate::registry::rule::MAX_RULES;
 use crate::registry::{Registry, SyncState};
 
 impl Catalog {
+    /// Whether the cluster rejects the changes that would prevent the restore that it awaits.
+    pub fn is_kept_empty(&self) -> bool {
+        self.awaits_restore() && self.non_empty_reason().is_none()
+    }
+
+    /// Whether the cluster is waiting for its backup, or is restoring it.
+    pub fn has_pending_restore(&self) -> bool {
+        self.is_kept_empty() || self.restoring.is_some()
+    }
+
     /// Whether opt-outs may be missing, so that no number is CLEAR: a restore is awaited, or is not confirmed.
     pub fn is_restore_unconfirmed(&self) -> bool {
         self.awaits_restore() || self.restored.as_ref().is_some_and(|restored| restored.unconfirmed)
@@ -27,11 +37,6 @@ impl Catalog {
     /// Whether a predecessor's data has been neither restored nor abandoned.
     pub fn awaits_restore(&self) -> bool {
         !self.predecessors.awaited.is_empty()
-    }
-
-    /// Whether the cluster rejects the changes that would prevent the restore that it awaits.
-    pub fn is_kept_empty(&self) -> bool {
-        self.awaits_restore() && self.non_empty_reason().is_none()
     }
 
     /// Whether this ID is the cluster's own, or that of a known predecessor.

@@ -24,7 +24,7 @@ pub enum Error {
     /// The import history cannot be read or changed.
     #[error(transparent)]
     #[failure(transparent)]
-    History(#[from] dnc_optouts::suppress::Error),
+    History(#[from] dnc_history::Error),
     /// Reference: The import with this ID is not a call log.
     #[error("this import is not a call log")]
     #[failure(kind = Precondition, code = "not_a_call_log")]

@@ -9,7 +9,7 @@ use dnc_api::{Call, Result};
 use dnc_cluster::actor;
 use dnc_core::base::ids::TenantId;
 use dnc_diagnostic::reason;
-use dnc_optouts::history::{History, RECORD_TIMEOUT, STORED_SCRUB_SOURCE};
+use dnc_history::{History, RECORD_TIMEOUT, STORED_SCRUB_SOURCE};
 use dnc_scrub::ScrubResults;
 use tokio::time::timeout;
 

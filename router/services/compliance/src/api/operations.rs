@@ -7,7 +7,7 @@ use dnc_api::{Call, Result};
 use dnc_audit::Export;
 use dnc_cluster::actor;
 use dnc_core::base::ids::TenantId;
-use dnc_optouts::history::History;
+use dnc_history::History;
 use dnc_proto::v1;
 use dnc_stats::{Period, ReportScope};
 use futures::future::BoxFuture;
@@ -125,7 +125,7 @@ impl ComplianceApi {
         file: ReceivedFile,
     ) -> Result<v1::UploadResult> {
         if !header.replace.is_empty() {
-            dnc_optouts::require_write(call)?;
+            dnc_history::require_write(call)?;
         }
         let v1::UploadCallsHeader { set, dry_run, replace: replaces, reason, .. } = header;
         let log = CallLog { file, defaults: split_items(&set), dry_run, max_reject_bytes: 1 << 20, replaces, reason };

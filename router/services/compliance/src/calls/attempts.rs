@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use dnc_api::fields::{parse_number, request_id_or_new};
 use dnc_cluster::actor;
 use dnc_cluster::attempts::AttemptClient;
 use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
@@ -11,7 +12,6 @@ use dnc_core::base::release::LEVEL_6;
 use dnc_core::catalog::view::View;
 use dnc_core::policy::{CallProfile, PolicyMode, Rulebook};
 use dnc_core::shard::attempts::{AttemptAction, AttemptReply, AttemptRequest, CallKey, CallTags};
-use dnc_optouts::suppress::{self, parse_number, request_id_or_new};
 use dnc_pipeline::AuditSink;
 use dnc_proof::facts::RecordOutcome;
 use dnc_proto::v1;
@@ -67,7 +67,7 @@ impl ComplianceService {
         deadline: Instant,
     ) -> Result<Vec<AttemptReply>, Error> {
         let replies = AttemptClient::new(self.cluster.clone()).send(requests, deadline, deadline).await;
-        Ok(replies.into_iter().collect::<Option<_>>().ok_or(suppress::Error::Unconfirmed)?)
+        Ok(replies.into_iter().collect::<Option<_>>().ok_or(dnc_history::Error::Unconfirmed)?)
     }
 
     pub(crate) async fn release_attempt(

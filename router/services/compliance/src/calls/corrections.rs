@@ -8,7 +8,7 @@ use dnc_core::base::ids::TenantId;
 use dnc_core::number::PhoneNumber;
 use dnc_core::shard::job::{Job, JobKind};
 use dnc_diagnostic::reason;
-use dnc_optouts::history::{History, check_reason};
+use dnc_history::{History, check_reason};
 use dnc_proof::facts::RecordOutcome;
 use dnc_proto::v1;
 use dnc_read::response::invalid_number;

@@ -13,8 +13,7 @@ use dnc_core::catalog::audit::Actor;
 use dnc_core::number::PhoneNumber;
 use dnc_core::shard::job::{Job, JobKind};
 use dnc_files::{Field, Layout};
-use dnc_optouts::history::History;
-use dnc_optouts::suppress;
+use dnc_history::History;
 use dnc_proof::entry::RecordKind;
 use dnc_proof::facts::{Fact, RecordContext, RecordOutcome};
 use dnc_proof::records::{Record, RecordsBuilder};
@@ -128,7 +127,7 @@ impl ComplianceService {
             id => Some(History::new(self.cluster.clone(), timeout).get(tenant, id).await?),
         };
         if import.as_ref().is_some_and(|job| job.kind != JobKind::Calls || job.undo.is_some()) {
-            return Err(suppress::Error::ImportNotRunning.into());
+            return Err(dnc_history::Error::ImportNotRunning.into());
         }
         // Earlier releases would read such a record as a call.
         if unread_rows.len() + dated_requests.len() > 0 && !self.cluster.wait_for_level(LEVEL_6).await {

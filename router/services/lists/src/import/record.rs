@@ -14,7 +14,7 @@ use dnc_core::optouts::suppression::MAX_TEXT_BYTES;
 use dnc_core::registry::{Coverage, Registry};
 use dnc_core::shard::job::HELD_PREFIX;
 use dnc_diagnostic::{Diagnostic, reason};
-use dnc_optouts::history::{History, RECORD_TIMEOUT};
+use dnc_history::{History, RECORD_TIMEOUT};
 use dnc_proto::v1;
 use jiff::civil::Date;
 
@@ -92,7 +92,7 @@ pub async fn write_activation(cluster: &SharedCluster, registry: &Registry, vers
 pub async fn read_receipts(
     cluster: &SharedCluster,
     registry: &Registry,
-) -> Result<[Vec<ListReceipt>; 2], dnc_optouts::suppress::Error> {
+) -> Result<[Vec<ListReceipt>; 2], dnc_history::Error> {
     let (history, prefixes) =
         (History::new(cluster.clone(), READ_TIMEOUT), [false, true].map(|is_held| source(registry, "", is_held)));
     let jobs = history

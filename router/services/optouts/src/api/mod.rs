@@ -2,7 +2,6 @@
 
 mod bulk;
 mod grpc;
-mod history;
 mod operations;
 mod rest;
 mod rules;
@@ -16,7 +15,6 @@ use dnc_core::base::ids::TenantId;
 use futures::future::BoxFuture;
 
 use self::bulk::BulkOutcome;
-pub use self::history::require_write;
 use crate::exempt::Exemptions;
 use crate::rules::Rules;
 use crate::suppress::Suppressions;

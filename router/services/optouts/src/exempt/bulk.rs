@@ -13,6 +13,7 @@ use dnc_core::optouts::suppression::{ENTRY_OVERHEAD_BYTES, MAX_TEXT_BYTES, Remov
 use dnc_core::optouts::undo::UndoState;
 use dnc_core::shard::command::{ShardCommand, ShardRejection, ShardReply};
 use dnc_diagnostic::Diagnose;
+use dnc_history::History;
 use dnc_proto::v1::{BulkGrantExemptionsRequest, BulkRevokeExemptionsRequest, NamedExemption};
 use tokio::time::Instant;
 
@@ -21,7 +22,7 @@ use crate::suppress::bulk::{check_count, check_items};
 use crate::suppress::{
     BulkItemOutcome, BulkItemResult, BulkWriteResult, Error, commands, ids, parse_number, request_id_or_new,
 };
-use crate::{history, telemetry};
+use crate::telemetry;
 
 /// A validated request item: the number, the exemption ID, and the exemption to grant (`()` for a revocation).
 /// Exemption IDs share the type of request IDs.
@@ -53,7 +54,7 @@ impl Exemptions {
         let history = self.history();
         let import =
             history.exemption_import(tenant, &request.import_id, |job| job.details.source == request.source).await?;
-        let namespace = history::entry_namespace(request_id, import);
+        let namespace = dnc_history::entry_namespace(request_id, import);
         let parse = |(position, grant): (usize, Grant)| {
             let (number, exemption) =
                 parse_item(grant, &request.source, ids::for_item(tenant, namespace, position), tenant)?;
@@ -68,7 +69,7 @@ impl Exemptions {
         let result = self.write_many(tenant, request_id, items, size, command, deadline).await?;
         record_outcomes("grant", &result);
         if import.is_none() {
-            history.record_untracked(tenant, &request.source, &result).await?;
+            record_untracked(&history, tenant, &request.source, &result).await?;
         }
         let recorded = self.record_import_date(tenant, &request.source).await;
         recorded.map_err(|error| Error::ImportStopped {
@@ -110,7 +111,7 @@ impl Exemptions {
         let result = self.write_many(tenant, request_id, items, |_| ENTRY_OVERHEAD_BYTES, command, deadline).await?;
         record_outcomes("revoke", &result);
         if request.left_out && import.is_none() {
-            history.record_untracked(tenant, "", &result).await?;
+            record_untracked(&history, tenant, "", &result).await?;
         }
         Ok(result)
     }
@@ -259,4 +260,25 @@ fn record_outcomes(op: &'static str, result: &BulkWriteResult) {
     telemetry::count_exemptions(op, /* succeeded */ true, acknowledged);
     telemetry::count_exemptions(op, /* succeeded */ false, items - acknowledged);
     tracing::info!(op, write = %result.request_id, items, not_done = items - acknowledged, "bulk exemption request finished");
+}
+
+/// Records a bulk write that named no import. An empty `source` stands for any.
+async fn record_untracked(
+    history: &History,
+    tenant: TenantId,
+    source: &str,
+    written: &BulkWriteResult,
+) -> Result<(), Error> {
+    // A client that must retry needs the outcomes now, and its retry is recorded.
+    let must_retry = written
+        .items
+        .iter()
+        .any(|item| matches!(item.outcome, BulkItemOutcome::NotApplied(_) | BulkItemOutcome::Unknown));
+    if must_retry {
+        return Ok(());
+    }
+    history.record_untracked(tenant, source).await.map_err(|error| Error::ImportStopped {
+        reason: format!("failed to record the import: {error}"),
+        imported: written.acknowledged(),
+    })
 }

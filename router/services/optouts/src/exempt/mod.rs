@@ -28,12 +28,12 @@ use dnc_core::optouts::exemption::{Basis, Exemption, ParseBasisError};
 use dnc_core::optouts::suppression::{self, MAX_TEXT_BYTES};
 use dnc_core::shard::command::{ShardCommand, ShardReply};
 use dnc_core::shard::query::{QueryResponse, ShardQuery};
+use dnc_history::History;
 use dnc_proto::v1;
 pub use dnc_proto::v1::{GrantExemptionRequest as Grant, RevokeExemptionRequest as Revocation};
 use jiff::civil::Date;
 use tokio::time::Instant;
 
-use crate::history::History;
 use crate::suppress::{
     BulkLimiter, Error, Suppressions, details, format_time, parse_expiry, parse_number, removal_to_proto,
     request_id_or_new, write_result,
@@ -64,7 +64,7 @@ pub struct RevokeResult {
 /// Fails while a restore is pending: a grant would miss the backup's revocations, and a revocation would miss its
 /// grants.
 pub(crate) fn check_restored(catalog: &Catalog) -> Result<(), Error> {
-    if catalog.is_kept_empty() || catalog.restoring.is_some() { Err(Error::NotRestored) } else { Ok(()) }
+    if catalog.has_pending_restore() { Err(Error::NotRestored) } else { Ok(()) }
 }
 
 fn parse_basis(text: &str) -> Result<Basis, InvalidField> {

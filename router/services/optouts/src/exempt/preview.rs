@@ -6,11 +6,11 @@ use dnc_core::base::failure::InvalidField;
 use dnc_core::base::ids::TenantId;
 use dnc_core::optouts::suppression::MAX_TEXT_BYTES;
 use dnc_core::shard::command::{ShardCommand, ShardReply};
+use dnc_history::History;
 use dnc_proto::v1::{BulkEffect, BulkGrantExemptionsRequest};
 
 use super::Exemptions;
 use super::bulk::{is_outdated, parse_item};
-use crate::history::History;
 use crate::suppress::bulk::{check_count, check_items};
 use crate::suppress::{Error, ids, request_id_or_new};
 

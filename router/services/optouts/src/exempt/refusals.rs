@@ -59,7 +59,7 @@ impl Exemptions {
         command: impl Fn(Vec<T>) -> ShardCommand,
     ) -> Result<Vec<ShardReply>, Error> {
         if is_dry_run {
-            return self.history().preview_all(items, number_of, command).await;
+            return Ok(self.history().preview_all(items, number_of, command).await?);
         }
         let shards = self.cluster.snapshot().catalog.shard_map.shards();
         let shard_of = |item: &T| ShardId(number_of(item).block().shard(shards));

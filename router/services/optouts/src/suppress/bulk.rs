@@ -21,7 +21,7 @@ use super::remove::{EntrySelector, RemovalReason};
 use super::reused_file::{date_old_rows, is_undated_file};
 use super::target::{RequestTarget, internal_registry, name_or_default, shard_for, writable_registry};
 use super::{Addition, Bulk, BulkItemOutcome, BulkRemoval, Error, ItemError, Suppressions, entry, ids, scopes};
-use crate::{history, telemetry};
+use crate::telemetry;
 
 /// The maximum number of items in one request.
 pub const MAX_BULK_ITEMS: usize = 10_000;
@@ -85,10 +85,10 @@ impl Suppressions {
 
     async fn add_items(&self, tenant: TenantId, request: Bulk, is_verified: bool) -> Result<BulkWriteResult, Error> {
         let deadline = Instant::now() + self.timeout;
-        let request_id = entry::request_id_or_new(&request.request_id)?;
+        let request_id = super::request_id_or_new(&request.request_id)?;
         check_count("items", request.items.len())?;
         let import = self.history().opt_out_import(&request.import_id).await?;
-        let namespace = history::entry_namespace(request_id, import);
+        let namespace = dnc_history::entry_namespace(request_id, import);
         let names: BTreeSet<String> =
             request.items.iter().map(|item| name_or_default(&item.registry).to_owned()).collect();
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
@@ -141,7 +141,7 @@ impl Suppressions {
         let deadline = Instant::now() + self.timeout;
         let (mut numbers, is_undated) = (parse_removals(&request)?, is_undated_file(&request));
         let reason = RemovalReason::new(request.reason, request.removed_by)?;
-        let request_id = entry::request_id_or_new(&request.request_id)?;
+        let request_id = super::request_id_or_new(&request.request_id)?;
         let filter = self.removal_filter(tenant, &request.request_id, &request.scope)?;
         let filter = filter.with_opt_in(self.history().first_removal_ms(tenant, &request.file_sha256).await?);
         let name = name_or_default(&request.registry);
@@ -269,7 +269,7 @@ pub(super) fn parse_removals(request: &BulkRemoval) -> Result<Vec<RemovalItem>, 
         time.ok_or_else(|| InvalidField::new("opted_in_at", "must be a past date or RFC 3339 time"))
     };
     let parse = |(index, number): (usize, &String)| {
-        Ok((entry::parse_number(number)?, opted_in_at.get(index).map(time).transpose()?))
+        Ok((super::parse_number(number)?, opted_in_at.get(index).map(time).transpose()?))
     };
     Ok(phone_numbers.iter().enumerate().map(parse).collect())
 }

@@ -1,15 +1,15 @@
 //! Converts opt-outs between their API form and their stored form. Fields are validated here, so later code can trust
 //! them.
 
+use dnc_api::fields::parse_number;
 use dnc_clock::DAY_MS;
 use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
-use dnc_core::base::ids::{ParseRequestIdError, RequestId, TenantId};
-use dnc_core::number::{NumberError, PhoneNumber};
+use dnc_core::base::ids::{RequestId, TenantId};
+use dnc_core::number::PhoneNumber;
 use dnc_core::optouts::suppression::{self, Origin, Scope, Suppression};
 use dnc_core::shard::query::SuppressionEntry;
 use dnc_proto::v1;
 use jiff::Timestamp;
-use uuid::Uuid;
 
 use super::{Addition, details};
 
@@ -73,19 +73,6 @@ pub fn removal_to_proto(removal: suppression::Removal) -> v1::Removal {
         reason: removal.reason,
         removed_by: removal.removed_by,
         removed_at: format_time(removal.removed_ms),
-    }
-}
-
-pub fn parse_number(text: &str) -> Result<PhoneNumber, InvalidField> {
-    let invalid = |error: NumberError| InvalidField::new("phone_number", format!("not a phone number: {error}"));
-    PhoneNumber::parse(text).map_err(invalid)
-}
-
-/// Parses a request ID, or generates one if `text` is empty.
-pub fn request_id_or_new(text: &str) -> Result<RequestId, InvalidField> {
-    match text {
-        "" => Ok(RequestId(Uuid::now_v7().as_u128())),
-        text => text.parse().map_err(|error: ParseRequestIdError| InvalidField::new("request_id", error.to_string())),
     }
 }
 

@@ -16,7 +16,7 @@ use dnc_proto::v1;
 use tokio::time::Instant;
 
 use super::target::shard_for;
-use super::{Erasure, Error, Suppressions, entry, new_request_id, outcome_label};
+use super::{Erasure, Error, Suppressions, new_request_id, outcome_label};
 use crate::telemetry;
 
 const OPT_OUT_NOTE: &str = "an active opt-out keeps the number from being called; only its timestamps, scope and origin \
@@ -49,7 +49,7 @@ impl Suppressions {
 
     async fn try_erase(&self, tenant: TenantId, request: Erasure) -> Result<v1::EraseNumberResponse, Error> {
         let deadline = Instant::now() + self.timeout;
-        let number = entry::parse_number(&request.phone_number)?;
+        let number = super::parse_number(&request.phone_number)?;
         let snapshot = self.await_registries(&[]).await?;
         let (level, needed) = (snapshot.catalog.level, erasure::ERASURE_LEVEL);
         if level < needed {

@@ -2,12 +2,13 @@
 
 use dnc_cluster::commit::ChangeError;
 use dnc_cluster::{QueryError, WriteError};
-use dnc_core::base::failure::{Failure, FailureKind, InvalidField};
+use dnc_core::base::failure::{Failure, InvalidField};
 use dnc_core::base::ids::RequestId;
 use dnc_core::catalog::CatalogRejection;
 use dnc_core::registry::RegistryKind;
 use dnc_core::shard::command::{ShardRejection, ShardReply};
 use dnc_diagnostic::Diagnostic;
+use dnc_history::rejection_kind;
 
 /// An error from reading or writing opt-outs or exemptions.
 #[derive(Debug, thiserror::Error, Failure)]
@@ -149,47 +150,12 @@ pub enum Error {
     #[error("the export ended early: {0}")]
     #[failure(kind = Unavailable, code = "export_incomplete")]
     ExportIncomplete(String),
-    /// Reference: No import or scrub of the tenant has this ID.
-    #[error("no import or scrub has this ID")]
-    #[failure(kind = NotFound, code = "import_not_found")]
-    UnknownImport,
-    /// Reference: The import has finished or was undone, or its record does not match the request; start a new import.
-    #[error("this import has finished or was undone, or its record has another kind, source or mode; start a new one")]
-    #[failure(kind = Precondition, code = "import_not_running")]
-    ImportNotRunning,
-    /// Reference: Only imports of opt-outs, exemptions and calls can be undone.
-    #[error(
-        "only imports of opt-outs, exemptions and calls can be undone, but this record's kind is {0}; to reverse a removal, search the removed opt-outs, and add only those numbers again"
-    )]
-    #[failure(kind = Precondition, code = "import_not_undoable")]
-    NotUndoable(&'static str),
-    /// Reference: The number has no such opt-out.
-    #[error("the number has no such opt-out")]
-    #[failure(kind = NotFound, code = "opt_out_not_found")]
-    UnknownOptOut,
-    /// An undo must name its opt-out. These are some of the IDs that can be undone.
-    ///
-    /// Reference: The number has had several opt-outs; name the one to undo by its ID.
-    #[error("the number has had several opt-outs, so name the one to undo by its ID: [{}]", .0.join(", "))]
-    #[failure(kind = Precondition, code = "several_opt_outs", params(ids = _0))]
-    SeveralOptOuts(Vec<String>),
-    /// Reference: The undo stopped partway; repeat it to resume.
-    #[error("the undo stopped partway ({0}); repeat it to resume")]
-    #[failure(kind = Unavailable, code = "undo_stopped")]
-    UndoStopped(String),
+    #[error(transparent)]
+    #[failure(transparent)]
+    History(dnc_history::Error),
     #[error("the shard returned an unexpected response")]
     #[failure(kind = Internal, code = "internal")]
     Unexpected,
-}
-
-/// A command that a correct router never sends is an internal error, not the client's.
-fn rejection_kind(rejection: &ShardRejection) -> FailureKind {
-    match rejection {
-        ShardRejection::WrongShard | ShardRejection::InvalidBatchSize(_) | ShardRejection::InvalidBlocks => {
-            FailureKind::Internal
-        }
-        _ => FailureKind::Precondition,
-    }
 }
 
 /// The validation error of one item in a bulk request.
@@ -216,5 +182,24 @@ pub(crate) fn write_result(
             | WriteError::Fenced(_)),
         ) => Err(Error::NotApplied { reason: error.to_string(), request_id }),
         Err(WriteError::OutcomeUnknown(_) | WriteError::InvalidReply(_)) => Err(Error::OutcomeUnknown { request_id }),
+    }
+}
+
+/// A write uses its import's record, and callers handle a common failure alike whichever of the two caused it.
+impl From<dnc_history::Error> for Error {
+    fn from(error: dnc_history::Error) -> Self {
+        use dnc_history::Error as History;
+        match error {
+            History::Invalid(error) => Self::Invalid(error),
+            History::Rejected(rejection) => Self::Rejected(rejection),
+            History::NotApplied { reason, request_id } => Self::NotApplied { reason, request_id },
+            History::Unconfirmed => Self::Unconfirmed,
+            History::LevelTooLow(rejection) => Self::LevelTooLow(rejection),
+            History::NotReady => Self::NotReady,
+            History::Restoring => Self::Restoring,
+            History::Query(error) => Self::Query(error),
+            History::Unexpected => Self::Unexpected,
+            other => Self::History(other),
+        }
     }
 }

@@ -218,7 +218,7 @@ pub fn parse_entry(
         details: details::encode_suppression(&message.take_details())?,
         import: None,
     };
-    Ok((entry::parse_number(&message.phone_number)?, entry))
+    Ok((super::parse_number(&message.phone_number)?, entry))
 }
 
 /// Rejects a future timestamp, because the entry could not be removed until that time.

@@ -41,25 +41,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_core::base::ids::{RequestId, TenantId};
+use dnc_history::History;
 
 use dnc_cluster::SharedCluster;
 use dnc_cluster::counting::CheckCounters;
 use dnc_cluster::shares::{Account, FairSemaphore, Permit};
 
-use crate::history::History;
-
 pub use self::batch::BulkItemOutcome;
 pub use self::bulk::{BulkItemResult, BulkWriteResult};
 pub use self::bulk_limiter::BulkLimiter;
 pub use self::entry::{
-    entry_to_proto, format_scope, format_time, parse_addition, parse_expiry, parse_number, parse_requested_at,
-    parse_scope, parse_time, removal_to_proto, request_id_or_new,
+    entry_to_proto, format_scope, format_time, parse_addition, parse_expiry, parse_requested_at, parse_scope,
+    parse_time, removal_to_proto,
 };
 pub(crate) use self::error::write_result;
 pub use self::error::{Error, ItemError};
 pub use self::export_format::{ExportReader, Format, parse_entry as read_entry};
 pub use self::import::MAX_CHUNK_BYTES;
 pub use self::records::RecordSplitter;
+pub use dnc_api::fields::{parse_number, request_id_or_new};
 // Short aliases for the API messages.
 pub use dnc_proto::v1::{
     AddSuppressionRequest as Addition, BulkAddSuppressionsRequest as Bulk,
@@ -143,5 +143,7 @@ fn new_request_id() -> RequestId {
 mod bulk_tests;
 #[cfg(test)]
 mod list_tests;
+#[cfg(test)]
+mod repeated_tests;
 #[cfg(test)]
 mod tests;

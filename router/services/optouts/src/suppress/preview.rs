@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use dnc_clock::now_ms;
 use dnc_core::base::ids::TenantId;
 use dnc_core::shard::command::{ShardCommand, ShardReply};
+use dnc_history::History;
 use dnc_proto::v1::BulkEffect;
 use tokio::time::Instant;
 
@@ -13,7 +14,6 @@ use super::remove::RemovalReason;
 use super::reused_file::{date_old_rows, is_undated_file};
 use super::target::{internal_registry, name_or_default};
 use super::{Bulk, BulkRemoval, Error, Suppressions, ids, request_id_or_new};
-use crate::history::History;
 
 impl Suppressions {
     /// Counts the valid opt-outs of a request, and the exemptions that they would end.

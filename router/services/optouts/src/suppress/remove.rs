@@ -214,7 +214,7 @@ impl Suppressions {
 
     async fn try_remove(&self, tenant: TenantId, request: Removal) -> Result<RemoveResult, Error> {
         let reason = RemovalReason::new(request.reason, request.removed_by)?;
-        let request_id = entry::request_id_or_new(&request.request_id)?;
+        let request_id = super::request_id_or_new(&request.request_id)?;
         let selector = match parse_entry_ids(&request.entry_ids)? {
             entries if entries.is_empty() => {
                 EntrySelector::Matching(self.removal_filter(tenant, &request.request_id, &request.scope)?)
@@ -226,7 +226,7 @@ impl Suppressions {
             }
             entries => EntrySelector::ById(entries),
         };
-        let number = entry::parse_number(&request.phone_number)?;
+        let number = super::parse_number(&request.phone_number)?;
         let target = self.resolve_target(tenant, number, &request.registry, request_id).await?;
         self.remove_entries(tenant, &target, selector, &reason).await
     }
@@ -234,7 +234,7 @@ impl Suppressions {
     /// Parses the `request_id` and `scope` of a removal.
     pub(super) fn removal_filter(&self, tenant: TenantId, id: &str, scope: &str) -> Result<RemovalFilter, Error> {
         let catalog = &self.cluster.snapshot().catalog;
-        let cutoff_ms = removal_cutoff(id, entry::request_id_or_new(id)?, now_ms(), catalog.restored.as_ref())?;
+        let cutoff_ms = removal_cutoff(id, super::request_id_or_new(id)?, now_ms(), catalog.restored.as_ref())?;
         Ok(RemovalFilter { cutoff_ms, scope: scopes::removal_filter(catalog, tenant, scope)?, opted_in_ms: None })
     }
 

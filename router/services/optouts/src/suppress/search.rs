@@ -42,7 +42,7 @@ fn index_ranges(request: &SearchRequest, is_newest_first: bool) -> Result<Vec<Se
     }
     let index = if !request.number.is_empty() {
         let number =
-            entry::parse_number(&request.number).map_err(|error| InvalidField::new("number", error.detail))?.to_u64();
+            super::parse_number(&request.number).map_err(|error| InvalidField::new("number", error.detail))?.to_u64();
         SearchIndex::Number { first: number, last: number }
     } else if !request.prefix.is_empty() {
         let ranges = prefix::ranges(&request.prefix)?;

@@ -43,8 +43,8 @@ impl Suppressions {
     }
 
     async fn try_verify(&self, tenant: TenantId, verification: Verification) -> Result<VerifyResult, Error> {
-        let number = entry::parse_number(&verification.phone_number)?;
-        let request_id = entry::request_id_or_new(&verification.request_id)?;
+        let number = super::parse_number(&verification.phone_number)?;
+        let request_id = super::request_id_or_new(&verification.request_id)?;
         let may_be_retry = !verification.request_id.is_empty();
         let target = self.resolve_target(tenant, number, &verification.registry, request_id).await?;
         let mut verified_ms = now_ms();

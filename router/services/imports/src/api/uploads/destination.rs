@@ -63,11 +63,11 @@ impl Destination for TenantUploads<'_> {
         &self,
         request: v1::StartImportRecordRequest,
     ) -> BoxFuture<'_, crate::Result<v1::StartImportRecordResponse>> {
-        for_engine(async move { self.api.suppressions.history().start(self.tenant, request).await })
+        for_engine(async move { Ok(self.api.suppressions.history().start(self.tenant, request).await?) })
     }
 
     fn finish_record(&self, request: v1::FinishImportRecordRequest) -> BoxFuture<'_, crate::Result<()>> {
-        for_engine(async move { self.api.suppressions.history().finish(self.tenant, request).await.map(drop) })
+        for_engine(async move { Ok(self.api.suppressions.history().finish(self.tenant, request).await.map(drop)?) })
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use dnc_api::fields::parse_number;
 use dnc_clock::now_ms;
 use dnc_cluster::actor;
 use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
@@ -21,10 +22,10 @@ use dnc_proto::v1;
 use futures::{StreamExt, stream};
 use tokio::time::{Instant, timeout_at};
 
-use super::History;
-use super::messages::{parse_id, undo_result};
-use super::preview::MAX_CONCURRENT_SHARDS;
-use crate::suppress::{Error, parse_number};
+use crate::Error;
+use crate::History;
+use crate::messages::{parse_id, undo_result};
+use crate::preview::MAX_CONCURRENT_SHARDS;
 
 /// Leaves space for the prefix that the stored reason gets.
 const MAX_REASON_BYTES: usize = 900;

@@ -9,8 +9,6 @@ use dnc_core::shard::job::{HELD_PREFIX, Job, JobDetails, JobKind};
 use dnc_diagnostic::reason;
 use dnc_proto::v1;
 
-use crate::suppress::format_time;
-
 const MAX_LAYOUT_BYTES: usize = 32 << 10;
 const MAX_RECEIPT_BYTES: usize = 64 << 10;
 const MAX_COUNTS: usize = 32;
@@ -75,8 +73,8 @@ pub fn record_to_proto(job: Job) -> v1::ImportRecord {
         state: state.into(),
         author: details.author,
         key: details.key,
-        started_at: format_time(job.started_ms),
-        finished_at: job.finished_ms.map_or_else(String::new, format_time),
+        started_at: dnc_clock::format_rfc3339(job.started_ms),
+        finished_at: job.finished_ms.map_or_else(String::new, dnc_clock::format_rfc3339),
         file_name: details.file_name,
         sha256: details.sha256,
         layout_name: details.layout_name,
@@ -89,7 +87,7 @@ pub fn record_to_proto(job: Job) -> v1::ImportRecord {
             reason: undo.reason,
             undone_by: undo.author,
             key: undo.key,
-            started_at: format_time(undo.started_ms),
+            started_at: dnc_clock::format_rfc3339(undo.started_ms),
         }),
     }
 }

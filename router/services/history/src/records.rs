@@ -3,6 +3,7 @@
 //! A job's ID is derived from its upload's request ID, so running a command again resumes its record. The last byte
 //! is the *generation*: how often the same upload was undone before.
 
+use dnc_api::fields::request_id_or_new;
 use dnc_clock::now_ms;
 use dnc_cluster::actor;
 use dnc_core::base::failure::InvalidField;
@@ -15,9 +16,9 @@ use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
 use tokio::time::Instant;
 
-use super::History;
-use super::messages::{check_result, parse_details, parse_id, parse_kind, record_to_proto};
-use crate::suppress::{Error, request_id_or_new};
+use crate::Error;
+use crate::History;
+use crate::messages::{check_result, parse_details, parse_id, parse_kind, record_to_proto};
 
 const GENERATION_MASK: u128 = 0xff;
 /// The `source` in the record of a scrub on a router that stores results.
@@ -33,7 +34,7 @@ pub fn entry_namespace(request_id: RequestId, import: Option<RequestId>) -> Requ
 
 /// The same request adds nothing twice, although its opt-outs are acknowledged again.
 fn repeated_opt_outs(job: &Job) -> Option<Diagnostic> {
-    let date = &crate::suppress::format_time(job.finished_ms.filter(|_| job.kind == JobKind::OptOuts)?)[..10];
+    let date = dnc_clock::utc_date(job.finished_ms.filter(|_| job.kind == JobKind::OptOuts)?).to_string();
     // Reference: The same opt-out file was already imported; check its export if it should have new opt-outs.
     Some(reason!("opt_outs_imported_before", date).message(format!(
         "this file was already imported on {date}, and adds nothing twice; if it should have new opt-outs, check its export"
@@ -75,7 +76,7 @@ impl History {
     async fn repeated_answers(&self, tenant: TenantId, sha256: &str) -> Result<Option<Diagnostic>, Error> {
         let jobs = self.latest(tenant, JobKind::Reassigned).await?;
         Ok(jobs.iter().find(|job| job.undo.is_none() && job.details.sha256 == sha256).map(|job| {
-            let (id, date) = (job.id.to_string(), &crate::suppress::format_time(job.started_ms)[..10]);
+            let (id, date) = (job.id.to_string(), dnc_clock::utc_date(job.started_ms).to_string());
             // Reference: The same answers were already imported; undo this import if it gave old answers a new date.
             reason!("answers_imported_before", id, date).message(format!(
                 "the same file was imported on {date}, as import {id}; \
@@ -107,7 +108,7 @@ impl History {
         let jobs = self.latest(tenant, JobKind::Calls).await?.into_iter().filter(|job| job.undo.is_none());
         let job = jobs.filter(|job| is_same(job) || may_be_edited(job)).max_by_key(|job| (is_same(job), shift_s(job)));
         Ok(job.map(|job| {
-            let (id, date) = (job.id.to_string(), &crate::suppress::format_time(job.started_ms)[..10]);
+            let (id, date) = (job.id.to_string(), dnc_clock::utc_date(job.started_ms).to_string());
             let verb = if job.finished_ms.is_some() { "imported" } else { "tried" };
             match shift_s(&job).is_some() {
                 // Reference: The first call differs by whole hours from that of an earlier import; undo that import if
@@ -200,12 +201,12 @@ impl History {
     }
 
     /// Whether one of the tenant's latest scrubs ran on a router that stores results.
-    pub(crate) async fn may_have_stored_results(&self, tenant: TenantId) -> Result<bool, Error> {
+    pub async fn may_have_stored_results(&self, tenant: TenantId) -> Result<bool, Error> {
         Ok(self.latest(tenant, JobKind::Scrub).await?.iter().any(|job| job.details.source == STORED_SCRUB_SOURCE))
     }
 
     /// When a removal file was first applied in full, if it was.
-    pub(crate) async fn first_removal_ms(&self, tenant: TenantId, sha256: &str) -> Result<Option<u64>, Error> {
+    pub async fn first_removal_ms(&self, tenant: TenantId, sha256: &str) -> Result<Option<u64>, Error> {
         let jobs = if sha256.is_empty() { Vec::new() } else { self.latest(tenant, JobKind::Removals).await? };
         Ok(jobs.iter().filter(|job| job.details.sha256 == sha256).filter_map(|job| job.finished_ms).min())
     }
@@ -234,7 +235,7 @@ impl History {
     }
 
     /// Parses the `import_id` of a bulk addition. The record is not read, so that opt-outs do not depend on its shard.
-    pub(crate) async fn opt_out_import(&self, import_id: &str) -> Result<Option<RequestId>, Error> {
+    pub async fn opt_out_import(&self, import_id: &str) -> Result<Option<RequestId>, Error> {
         if import_id.is_empty() {
             return Ok(None);
         }
@@ -243,7 +244,7 @@ impl History {
     }
 
     /// A preview rejects malformed IDs, as the write would.
-    pub(crate) fn check_preview_ids(request_id: &str, import_id: &str) -> Result<(), Error> {
+    pub fn check_preview_ids(request_id: &str, import_id: &str) -> Result<(), Error> {
         for (field, id) in [("request_id", request_id), ("import_id", import_id)] {
             if !id.is_empty() {
                 parse_id(field, id)?;
@@ -253,7 +254,7 @@ impl History {
     }
 
     /// Validates the `import_id` of a bulk write of exemptions: the import must be running, and `fits` must accept it.
-    pub(crate) async fn exemption_import(
+    pub async fn exemption_import(
         &self,
         tenant: TenantId,
         import_id: &str,
@@ -262,7 +263,7 @@ impl History {
         self.running_import(tenant, import_id, |job| job.kind == JobKind::Exemptions && fits(job)).await
     }
 
-    pub(crate) async fn running_import(
+    pub async fn running_import(
         &self,
         tenant: TenantId,
         import_id: &str,

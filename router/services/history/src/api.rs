@@ -1,15 +1,37 @@
-//! RPC handlers for the records of imports and scrubs, for previews and for undo.
+//! RPC handlers for the records of imports and scrubs, and for undo.
 
-use dnc_api::{Call, Result};
+use std::sync::Arc;
+
+use dnc_api::grpc::Methods;
+use dnc_api::rest::Routes;
+use dnc_api::{Call, Result, Service};
 use dnc_core::base::ids::TenantId;
 use dnc_core::catalog::access::{Access, AccessScope, Permission};
 use dnc_pipeline::AuthError;
 use dnc_proto::v1;
 
-use crate::OptOutsApi;
-use crate::history::{parse_kind, record_to_proto};
+use crate::History;
+use crate::messages::{parse_kind, record_to_proto};
 
-impl OptOutsApi {
+dnc_proto::handlers!(history, HistoryApi);
+dnc_api::from_failures!(crate::Error);
+
+/// The router service for the records of imports and scrubs.
+pub struct HistoryApi {
+    pub history: History,
+}
+
+impl Service for HistoryApi {
+    fn rest(self: Arc<Self>, routes: &mut Routes) {
+        handlers::rest(&self, routes);
+    }
+
+    fn grpc(self: Arc<Self>, methods: &mut Methods) {
+        handlers::grpc(&self, methods);
+    }
+}
+
+impl HistoryApi {
     pub(crate) async fn start_import_record(
         &self,
         call: &Call,
@@ -19,7 +41,7 @@ impl OptOutsApi {
         if parse_kind(&request.kind)?.needs_write() {
             require_write(call)?;
         }
-        Ok(self.suppressions.history().start(tenant, request).await?)
+        Ok(self.history.start(tenant, request).await?)
     }
 
     pub(crate) async fn finish_import_record(
@@ -28,12 +50,11 @@ impl OptOutsApi {
         tenant: TenantId,
         request: v1::FinishImportRecordRequest,
     ) -> Result<v1::FinishImportRecordResponse> {
-        let history = self.suppressions.history();
-        let job = history.get(tenant, &request.import_id).await?;
+        let job = self.history.get(tenant, &request.import_id).await?;
         if job.kind.needs_write() || job.details.key != dnc_cluster::actor::current().key {
             require_write(call)?;
         }
-        Ok(history.finish(tenant, request).await?)
+        Ok(self.history.finish(tenant, request).await?)
     }
 
     pub(crate) async fn list_import_records(
@@ -42,7 +63,7 @@ impl OptOutsApi {
         tenant: TenantId,
         request: v1::ListImportRecordsRequest,
     ) -> Result<v1::ListImportRecordsResponse> {
-        Ok(self.suppressions.history().list(tenant, &request).await?)
+        Ok(self.history.list(tenant, &request).await?)
     }
 
     pub(crate) async fn get_import_record(
@@ -51,7 +72,7 @@ impl OptOutsApi {
         tenant: TenantId,
         request: v1::GetImportRecordRequest,
     ) -> Result<v1::ImportRecord> {
-        Ok(record_to_proto(self.suppressions.history().get(tenant, &request.import_id).await?))
+        Ok(record_to_proto(self.history.get(tenant, &request.import_id).await?))
     }
 
     pub(crate) async fn undo_suppression(
@@ -60,7 +81,7 @@ impl OptOutsApi {
         tenant: TenantId,
         request: v1::UndoSuppressionRequest,
     ) -> Result<v1::UndoResult> {
-        Ok(self.suppressions.history().undo_opt_out(tenant, request).await?)
+        Ok(self.history.undo_opt_out(tenant, request).await?)
     }
 }
 

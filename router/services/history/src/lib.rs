@@ -3,7 +3,9 @@
 //! `records` starts, finishes and lists records, `undo` takes back an import or an opt-out, and `replacements` tells
 //! an undo which later files may have omitted an exemption. This file reads and writes the stored records.
 
+mod api;
 mod completed;
+mod error;
 mod messages;
 mod preview;
 mod records;
@@ -25,12 +27,11 @@ use dnc_core::shard::job::{self, Job, JobKind};
 use dnc_core::shard::query::{QueryResponse, ShardQuery};
 use tokio::time::Instant;
 
+pub use self::api::{HistoryApi, require_write};
 pub use self::completed::{CompletedJob, RECORD_TIMEOUT, record_completed};
-pub(crate) use self::messages::{parse_kind, record_to_proto};
-pub use self::records::STORED_SCRUB_SOURCE;
-pub(crate) use self::records::entry_namespace;
+pub use self::error::{Error, rejection_kind};
+pub use self::records::{STORED_SCRUB_SOURCE, entry_namespace};
 pub use self::undo::check_reason;
-use crate::suppress::Error;
 
 /// How often an update of a record is tried when other routers change it too.
 const MAX_UPDATE_ATTEMPTS: usize = 4;
@@ -49,7 +50,7 @@ impl History {
     }
 
     /// Fails unless the cluster supports records, previews and undo, and is not waiting for its backup.
-    pub(crate) async fn require_ready(&self) -> Result<(), Error> {
+    pub async fn require_ready(&self) -> Result<(), Error> {
         let is_supported = self.cluster.wait_for_level(LEVEL_6).await;
         let catalog = &self.cluster.snapshot().catalog;
         if !can_serve(catalog) {
@@ -58,7 +59,7 @@ impl History {
         if !is_supported {
             return Err(Error::LevelTooLow(CatalogRejection::LevelTooLow { current: catalog.level, needed: LEVEL_6 }));
         }
-        crate::exempt::check_restored(catalog).map_err(|_| Error::Restoring)
+        if catalog.has_pending_restore() { Err(Error::Restoring) } else { Ok(()) }
     }
 
     fn shards(&self) -> u32 {

@@ -6,8 +6,7 @@ use dnc_core::shard::job::JobKind;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
 
-use super::History;
-use crate::suppress::format_time;
+use crate::History;
 
 impl History {
     pub(super) async fn source_age_warning(
@@ -47,7 +46,7 @@ impl History {
             )));
         }
         let same = jobs.iter().filter(|job| !request.sha256.is_empty() && job.details.sha256 == request.sha256);
-        let date = &format_time(same.filter_map(|job| job.finished_ms).min()?)[..10];
+        let date = dnc_clock::utc_date(same.filter_map(|job| job.finished_ms).min()?).to_string();
         // Reference: An unchanged file renewed the maximum age of its source; check that its export still runs.
         Some(reason!("unchanged_file_renewed_source", source, date).message(format!(
             "this file is unchanged since {date}, but it renewed the maximum age of the source {source:?}; check that its export still runs"

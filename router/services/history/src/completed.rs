@@ -7,7 +7,7 @@ use dnc_core::base::ids::TenantId;
 use dnc_diagnostic::reason;
 use dnc_proto::v1;
 
-use super::History;
+use crate::History;
 
 /// The time limit for recording a completed job.
 pub const RECORD_TIMEOUT: Duration = Duration::from_secs(5);

@@ -8,15 +8,15 @@ use dnc_core::shard::command::{ShardCommand, ShardReply};
 use dnc_core::shard::query::{QueryResponse, ShardQuery};
 use futures::{StreamExt, TryStreamExt, stream};
 
-use super::History;
-use crate::suppress::Error;
+use crate::Error;
+use crate::History;
 
 /// How many shards a preview or an undo works on concurrently. A node runs only a few queries at a time.
 pub const MAX_CONCURRENT_SHARDS: usize = 4;
 
 impl History {
     /// Previews one command for each shard, with all of that shard's items.
-    pub(crate) async fn preview_all<T>(
+    pub async fn preview_all<T>(
         &self,
         items: Vec<T>,
         number_of: fn(&T) -> PhoneNumber,

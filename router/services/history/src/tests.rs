@@ -3,7 +3,6 @@ use dnc_core::optouts::undo::{Undo, UndoTarget};
 use dnc_proto::v1;
 
 use super::*;
-use crate::suppress::Suppressions;
 
 const TENANT: TenantId = TenantId(1);
 
@@ -41,39 +40,6 @@ fn entry_ids_differ_from_the_released_ones_only_after_an_undo() {
 }
 
 #[tokio::test]
-async fn a_repeated_opt_out_that_is_not_stored_protects_the_stored_one_from_an_undo() {
-    let service = Suppressions::new(FakeCluster::at_latest_level().into(), Duration::from_secs(1));
-    let details = v1::AddSuppressionRequest { reason: "STOP".into(), added_by: "sms".into(), ..Default::default() };
-    let number = "2015550100".parse().unwrap();
-    for is_repeat in [false, true] {
-        assert_eq!(service.add_unless_repeated(TENANT, number, &details).await.unwrap(), !is_repeat);
-        let stored = service.equivalents(TENANT, number, "").await;
-        assert_eq!((stored.added_ms.len(), stored.is_protected), (1, is_repeat));
-    }
-}
-
-#[tokio::test]
-async fn a_repeated_opt_out_is_stored_while_the_removal_of_the_first_can_still_be_replayed() {
-    let cluster = FakeCluster::at_latest_level();
-    let service = Suppressions::new(cluster.shared(), Duration::from_secs(1));
-    let details = v1::AddSuppressionRequest { reason: "STOP".into(), added_by: "sms".into(), ..Default::default() };
-    let number = "2015550100".parse().unwrap();
-    service.add_unless_repeated(TENANT, number, &details).await.unwrap();
-    let mut catalog = cluster.snapshot().catalog.clone();
-    catalog.recoveries.unconfirmed = Some(dnc_core::catalog::UnconfirmedRecovery {
-        recovery: RequestId(1),
-        shards: (0..catalog.shard_map.shards()).map(dnc_core::base::ids::ShardId).collect(),
-        is_replayed: false,
-        complete_through_ms: None,
-    });
-    catalog.revision += 1;
-    catalog.view_revision = catalog.revision;
-    cluster.set_catalog(catalog);
-    assert!(!service.add_unless_repeated(TENANT, number, &details).await.unwrap());
-    assert_eq!(service.active_opt_outs(TENANT, number).await.unwrap().len(), 2);
-}
-
-#[tokio::test]
 async fn restored_exemption_ends_again_if_a_replacement_started_during_the_undo() {
     let (cluster, timeout) = (FakeCluster::at_latest_level(), Duration::from_secs(1));
     let (history, number) = (History::new(cluster.shared(), timeout), "2015550100".parse().unwrap());
@@ -85,7 +51,7 @@ async fn restored_exemption_ends_again_if_a_replacement_started_during_the_undo(
         source: "crm".into(),
         ..Default::default()
     };
-    crate::exempt::Exemptions::new(cluster.shared(), timeout).grant(TENANT, grant).await.unwrap();
+    dnc_optouts::exempt::Exemptions::new(cluster.shared(), timeout).grant(TENANT, grant).await.unwrap();
     let stored = async || history.number_history(TENANT, number).await.unwrap().exemptions.remove(0);
     let undo = Undo {
         tenant: TENANT,

@@ -10,8 +10,8 @@ use dnc_core::optouts::undo::{Replacement, Replacements, UndoTarget, source_key}
 use dnc_core::shard::job::{Job, JobKind, JobSearch};
 use dnc_core::shard::query::{MAX_PAGE_SIZE, ShardQuery};
 
-use super::History;
-use crate::suppress::{BulkItemOutcome, BulkWriteResult, Error};
+use crate::Error;
+use crate::History;
 
 /// How far back an undo looks for replacements. Their records are kept at least this long.
 pub const LOOKBACK_DAYS: u16 = 90;
@@ -20,24 +20,13 @@ const MAX_RUN_MS: u64 = DAY_MS;
 
 impl History {
     /// Records a bulk write of exemptions that named no import. An empty `source` stands for any.
-    pub(crate) async fn record_untracked(
-        &self,
-        tenant: TenantId,
-        source: &str,
-        written: &BulkWriteResult,
-    ) -> Result<(), Error> {
-        use BulkItemOutcome::{NotApplied, Unknown};
-        // A client that must retry needs the outcomes now, and its retry is recorded.
-        let must_retry = written.items.iter().any(|item| matches!(item.outcome, NotApplied(_) | Unknown));
-        if must_retry || self.cluster.snapshot().catalog.level < LEVEL_6 {
+    pub async fn record_untracked(&self, tenant: TenantId, source: &str) -> Result<(), Error> {
+        if self.cluster.snapshot().catalog.level < LEVEL_6 {
             return Ok(());
         }
         let mut job = Job::new(source_key(source).namespaced(b"untracked"), tenant, JobKind::Untracked, now_ms());
         (job.version, job.finished_ms, job.details.source) = (job.started_ms, Some(job.started_ms), source.into());
-        self.put(job).await.map(drop).map_err(|error| Error::ImportStopped {
-            reason: format!("failed to record the import: {error}"),
-            imported: written.acknowledged(),
-        })
+        self.put(job).await.map(drop)
     }
 
     /// The recent replacements, except for `target` and those that were undone.
