@@ -2,7 +2,6 @@
 //! ([`query`]), and the values that they carry. `node/src/shard/` applies them.
 
 pub mod attempts;
-pub mod cell;
 pub mod changes;
 pub mod command;
 pub mod counts;
@@ -12,3 +11,4 @@ pub mod journal;
 pub mod number_history;
 pub mod query;
 pub mod record;
+pub mod shared_value;

@@ -13,7 +13,6 @@ use crate::number::PhoneNumber;
 use crate::number::block::{Block, BlockId};
 use crate::optouts::exemption::{Basis, Exemption};
 use crate::optouts::suppression::{Removal, Suppression};
-use crate::shard::cell::{CellName, CoordinationCell};
 use crate::shard::changes::ChangePage;
 use crate::shard::command::{ShardCommand, ShardReply};
 use crate::shard::counts::Counts;
@@ -22,6 +21,7 @@ use crate::shard::job::{Job, JobSearch};
 use crate::shard::journal::JournalPage;
 use crate::shard::number_history::{HistoryPage, HistoryQuery};
 use crate::shard::record::{Record, Table};
+use crate::shard::shared_value::{SharedValue, SharedValueName};
 
 /// The maximum number of entries in a page.
 pub const MAX_PAGE_SIZE: u32 = 1_000;
@@ -69,8 +69,9 @@ pub enum ShardQuery {
     },
     /// The oldest entries of the journal, the queue of unarchived audit records.
     Journal,
-    /// The value of a cell: a named compare-and-swap register that routers use to coordinate.
-    Cell(CellName),
+    /// A value that routers use to coordinate.
+    #[serde(rename = "Cell")]
+    SharedValue(SharedValueName),
     /// A page of a feed: the shard's retained events on one topic.
     Feed {
         topic: Topic,
@@ -251,7 +252,8 @@ pub enum QueryResponse {
     },
     /// The oldest entries of the journal.
     Journal(JournalPage),
-    Cell(CoordinationCell),
+    #[serde(rename = "Cell")]
+    SharedValue(SharedValue),
     /// A page of an event feed.
     Feed(FeedPage),
     /// The history of the queried numbers.

@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use dnc_core::base::ids::{Position, RequestId, VersionId};
 use dnc_core::number::block::{Block, BlockBuilder, BlockId};
 use dnc_core::optouts::suppression::Removal;
-use dnc_core::shard::cell::{CellName, CoordinationCell};
 use dnc_core::shard::command::{Addition, Attribution, BlockEdit, BlockRun, ShardCommand};
 use dnc_core::shard::counts::Counts;
 use dnc_core::shard::record::Record;
+use dnc_core::shard::shared_value::{SharedValue, SharedValueName};
 use jiff::civil::date;
 
 use crate::entries::{exemption, suppression};
@@ -104,7 +104,7 @@ pub fn commands() -> Vec<ShardCommand> {
         },
         ShardCommand::AppendAudit { batch: vec![1, 2], capacity: 9 },
         ShardCommand::TrimJournal { through: Position { term: 2, index: 9 } },
-        ShardCommand::SetCell(CellName::AuditHead, CoordinationCell { version: 3, bytes: vec![1, 2] }),
+        ShardCommand::SetSharedValue(SharedValueName::AuditHead, SharedValue { version: 3, bytes: vec![1, 2] }),
         ShardCommand::Publish(feed_entry(number)),
         ShardCommand::Level5(Box::new(ShardCommand::GrantMany {
             grants: vec![(number, exemption())],

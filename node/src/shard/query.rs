@@ -1,7 +1,7 @@
 //! Serves all shard reads other than checks. The caller must ensure that this replica is the leader and has applied all
 //! acknowledged writes. [`search`] finds suppressions.
 //!
-//! A *feed* is an event log, the *journal* is the queue of unarchived audit records, and a *cell* is a value that
+//! A *feed* is an event log, the *journal* is the queue of unarchived audit records, and a *shared value* is a value that
 //! routers use to coordinate.
 
 use std::ops::ControlFlow;
@@ -67,7 +67,9 @@ impl Shard {
                 Ok(tables::blocks(&*self.versions.content(state, (*registry, *version))?, *from))
             }
             ShardQuery::Journal => journal::page(state).map(QueryResponse::Journal),
-            ShardQuery::Cell(name) => read_or_default(state, &keys::cell(*name)).map(QueryResponse::Cell),
+            ShardQuery::SharedValue(name) => {
+                read_or_default(state, &keys::shared_value(*name)).map(QueryResponse::SharedValue)
+            }
             ShardQuery::Feed { topic, after, .. } => {
                 feed::page(state, *topic, *after, self.barrier_revision.load(Ordering::Acquire))
                     .map(QueryResponse::Feed)

@@ -12,9 +12,9 @@ use dnc_core::number::PhoneNumber;
 use dnc_core::number::block::{Block, BlockBuilder, BlockId};
 use dnc_core::optouts::exemption::{Basis, Exemption};
 use dnc_core::optouts::suppression::{Origin, Removal, Suppression, latest_day};
-use dnc_core::shard::cell::{CellName, CoordinationCell};
 use dnc_core::shard::command::{Addition, BlockEdit, BlockRun, ShardCommand, ShardRejection, ShardReply};
 use dnc_core::shard::counts::Counts;
+use dnc_core::shard::shared_value::{SharedValue, SharedValueName};
 use dnc_node::shard::Shard;
 use dnc_node::testing::{TIMEOUT, TestReplica};
 use dnc_proto::internal::ExemptionDetails;
@@ -99,9 +99,9 @@ impl Workload {
             }
             31 => {
                 let bytes = vec![self.rng.random_range(0..2)];
-                ShardCommand::SetCell(
-                    CellName::Alerts,
-                    CoordinationCell { version: self.rng.random_range(1..4), bytes },
+                ShardCommand::SetSharedValue(
+                    SharedValueName::Alerts,
+                    SharedValue { version: self.rng.random_range(1..4), bytes },
                 )
             }
             32 => self.import(),

@@ -1,14 +1,14 @@
 //! Tests that the journal (a shard's queue of unarchived audit records) records each change once and keeps it until it
-//! is trimmed, and that a coordination cell is updated by compare-and-swap.
+//! is trimmed, and that a shared value is updated by compare-and-swap.
 //!
 //! The integer arguments of the fixtures are a test number's index, a request ID and the IDs of the targeted entries.
 
 use dnc_core::base::ids::Position;
 use dnc_core::catalog::audit::Actor;
-use dnc_core::shard::cell::{CellName, CoordinationCell};
 use dnc_core::shard::command::{ShardCommand, ShardRejection, ShardReply};
 use dnc_core::shard::journal::{JournalEntry, JournalEvent};
 use dnc_core::shard::query::{QueryResponse, ShardQuery};
+use dnc_core::shard::shared_value::{SharedValue, SharedValueName};
 use dnc_node::testing::{TestReplica, wait_until};
 
 use crate::fixtures::{audited, exemption, grant, number, remove_suppressions, suppress};
@@ -74,7 +74,7 @@ async fn full_journal_accepts_opt_outs_but_rejects_batches_until_trimmed() {
 async fn first_of_two_conflicting_audit_head_updates_wins() {
     let dir = tempfile::tempdir().expect("temp dir");
     let replica = TestReplica::start(dir.path()).await;
-    let head = |version, byte| CoordinationCell { version, bytes: vec![byte] };
+    let head = |version, byte| SharedValue { version, bytes: vec![byte] };
     let conflict = || ShardReply::Rejected(ShardRejection::ConcurrentChange);
     for (head, reply) in [
         (head(1, 1), ShardReply::Done),
@@ -82,8 +82,11 @@ async fn first_of_two_conflicting_audit_head_updates_wins() {
         (head(1, 1), ShardReply::Done),
         (head(3, 1), conflict()),
     ] {
-        assert_eq!(replica.write(ShardCommand::SetCell(CellName::AuditHead, head)).await, reply);
+        assert_eq!(replica.write(ShardCommand::SetSharedValue(SharedValueName::AuditHead, head)).await, reply);
     }
-    assert_eq!(replica.query(&ShardQuery::Cell(CellName::AuditHead)), QueryResponse::Cell(head(1, 1)));
+    assert_eq!(
+        replica.query(&ShardQuery::SharedValue(SharedValueName::AuditHead)),
+        QueryResponse::SharedValue(head(1, 1))
+    );
     replica.stop().await;
 }

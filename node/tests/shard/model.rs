@@ -231,7 +231,7 @@ impl Model {
             | ShardCommand::PutJob { .. }
             | ShardCommand::AppendAudit { .. }
             | ShardCommand::TrimJournal { .. }
-            | ShardCommand::SetCell(..)
+            | ShardCommand::SetSharedValue(..)
             | ShardCommand::Publish(_)
             | ShardCommand::Erase { .. } => panic!("the model does not support this command"),
         }

@@ -3,12 +3,11 @@
 //!
 //! Checks are delegated to `dnc_read`. Everything else is here: writes, queries and node status (`client`), changes to
 //! the catalog of cluster metadata ([`commit`]), the identity recorded with a change ([`actor`]), compare-and-swap
-//! registers ([`cells`]), leases ([`lease`]), report counters ([`counting`]), and the tenants' shares of a router's
+//! values ([`shared_values`]), leases ([`lease`]), report counters ([`counting`]), and the tenants' shares of a router's
 //! limits ([`shares`]).
 
 pub mod actor;
 pub mod attempts;
-pub mod cells;
 mod client;
 mod cluster;
 pub mod commit;
@@ -16,6 +15,7 @@ pub mod counting;
 pub mod lease;
 pub mod number_history;
 pub mod predecessor;
+pub mod shared_values;
 pub mod shares;
 pub mod telemetry;
 #[cfg(any(test, feature = "testing"))]

@@ -19,11 +19,11 @@ use crate::number::block::{Block, BlockId};
 use crate::optouts::exemption::Exemption;
 use crate::optouts::suppression::{Removal, Suppression};
 use crate::optouts::undo::Undo;
-use crate::shard::cell::{CellName, CoordinationCell};
 use crate::shard::counts::Counts;
 use crate::shard::feed::FeedEntry;
 use crate::shard::job::Job;
 use crate::shard::record::Record;
+use crate::shard::shared_value::{SharedValue, SharedValueName};
 
 /// The maximum size of the blocks in one [`BlockRun`]. It keeps a log entry under 1 MB.
 pub const MAX_RUN_BYTES: usize = 256 << 10;
@@ -232,8 +232,9 @@ pub enum ShardCommand {
         /// The last archived entry.
         through: Position,
     },
-    /// Writes a coordination cell, unless it has changed since it was read (compare-and-set).
-    SetCell(CellName, CoordinationCell),
+    /// Writes a shared value, unless it has changed since it was read (compare-and-set).
+    #[serde(rename = "SetCell")]
+    SetSharedValue(SharedValueName, SharedValue),
     /// Appends to the violations feed. A retry appends the events again, with the same IDs.
     Publish(FeedEntry),
     /// Wraps a command that is applied with the rules of feature level 5: request IDs are scoped to the tenant, and an
@@ -356,7 +357,7 @@ impl ShardCommand {
             | ShardCommand::Level6(_)
             | ShardCommand::AppendAudit { .. }
             | ShardCommand::TrimJournal { .. }
-            | ShardCommand::SetCell(..)
+            | ShardCommand::SetSharedValue(..)
             | ShardCommand::Attempts(_)
             | ShardCommand::Publish(_) => false,
         }

@@ -216,7 +216,7 @@ pub enum ShardRejection {
     #[error("the audit journal is full: its records are waiting to be archived; see `dnc audit status`")]
     #[failure(code = "archive_behind")]
     JournalFull,
-    /// The compare-and-set on a coordination cell failed.
+    /// The compare-and-set on a shared value failed.
     #[error("another router changed the value concurrently")]
     #[serde(rename = "Overtaken")]
     #[failure(code = "concurrent_change")]

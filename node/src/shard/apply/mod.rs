@@ -158,7 +158,7 @@ impl Shard {
                 routers::append_audit_batch(batch, max_bytes, tx)
             }
             ShardCommand::TrimJournal { through } => routers::trim_journal(through, tx),
-            ShardCommand::SetCell(name, cell) => routers::set_cell(name, &cell, tx),
+            ShardCommand::SetSharedValue(name, shared_value) => routers::set_shared_value(name, &shared_value, tx),
             ShardCommand::Publish(entry) => routers::publish_violations(&entry, self.shard_count, tx),
         }
     }

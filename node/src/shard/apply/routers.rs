@@ -1,13 +1,13 @@
 //! Applies commands that store data for routers: audit records awaiting archival (the journal), violation events, and
-//! coordination values (cells).
+//! shared values.
 
 use dnc_consensus::ApplyTransaction;
 use dnc_core::base::ids::Position;
 use dnc_core::codec;
-use dnc_core::shard::cell::{CellName, CoordinationCell};
 use dnc_core::shard::command::{ShardRejection, ShardReply};
 use dnc_core::shard::feed::{FeedEntry, Topic};
 use dnc_core::shard::journal::JournalEntry;
+use dnc_core::shard::shared_value::{SharedValue, SharedValueName};
 
 use super::ApplyResult;
 use crate::shard::records::read_or_default;
@@ -27,11 +27,15 @@ pub(super) fn trim_journal(through: Position, tx: &mut ApplyTransaction<'_>) -> 
     Ok(ShardReply::Done)
 }
 
-pub(super) fn set_cell(name: CellName, cell: &CoordinationCell, tx: &mut ApplyTransaction<'_>) -> ApplyResult {
-    if !cell.can_replace(&read_or_default(tx.state(), &keys::cell(name))?) {
+pub(super) fn set_shared_value(
+    name: SharedValueName,
+    shared_value: &SharedValue,
+    tx: &mut ApplyTransaction<'_>,
+) -> ApplyResult {
+    if !shared_value.can_replace(&read_or_default(tx.state(), &keys::shared_value(name))?) {
         return Err(ShardRejection::ConcurrentChange.into());
     }
-    tx.put(&keys::cell(name), &codec::encode(cell));
+    tx.put(&keys::shared_value(name), &codec::encode(shared_value));
     Ok(ShardReply::Done)
 }
 

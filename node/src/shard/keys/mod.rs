@@ -34,7 +34,7 @@
 //! | `r` | the highest catalog revision announced by a barrier |
 //! | `j` log index, term | an entry of the audit journal |
 //! | `J` | the journal's start and size |
-//! | `L` name | a cell (a value that routers use to coordinate) |
+//! | `L` name | a value that routers share |
 //! | `p` topic, position of the last event | an entry of an event feed |
 //! | `P` topic | a feed's range and size |
 //! | `y` | the first exemption not yet reconciled with opt-outs; empty if there is none |
@@ -54,9 +54,9 @@ mod lists;
 
 use dnc_core::base::ids::{Position, RegistryId, RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
-use dnc_core::shard::cell::CellName;
 use dnc_core::shard::feed::Topic;
 use dnc_core::shard::record::Table;
+use dnc_core::shard::shared_value::SharedValueName;
 use serde::{Deserialize, Serialize};
 
 use self::bytes::{KeyBuilder, KeyReader};
@@ -115,7 +115,7 @@ const ANSWERS: u8 = b'R';
 const JOB: u8 = b'i';
 const JOB_BY_TIME: u8 = b'I';
 const JOB_BYTES: u8 = b'K';
-const CELL: u8 = b'L';
+const SHARED_VALUE: u8 = b'L';
 const FEED: u8 = b'p';
 const FEED_EXTENT: u8 = b'P';
 
@@ -378,17 +378,17 @@ pub fn parse_journal(key: &[u8]) -> Result<Position, ShardError> {
     Ok(Position { index: reader.u64()?, term: reader.u64()? })
 }
 
-/// The key of a cell.
-pub fn cell(name: CellName) -> Vec<u8> {
+/// The key of a shared value.
+pub fn shared_value(name: SharedValueName) -> Vec<u8> {
     match name {
-        CellName::AuditHead => vec![CELL, b'a'],
-        CellName::Deliveries => vec![CELL, b'd'],
-        CellName::Parked(webhook) => KeyBuilder::new(CELL).byte(b'p').u128(webhook.0).0,
-        CellName::DeliveryLog(webhook) => KeyBuilder::new(CELL).byte(b'l').u128(webhook.0).0,
-        CellName::InboundActivity => vec![CELL, b'i'],
-        CellName::BackupStart => vec![CELL, b'b'],
-        CellName::UnbrokenService => vec![CELL, b'u'],
-        CellName::Alerts => vec![CELL, b'n'],
+        SharedValueName::AuditHead => vec![SHARED_VALUE, b'a'],
+        SharedValueName::Deliveries => vec![SHARED_VALUE, b'd'],
+        SharedValueName::Parked(webhook) => KeyBuilder::new(SHARED_VALUE).byte(b'p').u128(webhook.0).0,
+        SharedValueName::DeliveryLog(webhook) => KeyBuilder::new(SHARED_VALUE).byte(b'l').u128(webhook.0).0,
+        SharedValueName::InboundActivity => vec![SHARED_VALUE, b'i'],
+        SharedValueName::BackupStart => vec![SHARED_VALUE, b'b'],
+        SharedValueName::UnbrokenService => vec![SHARED_VALUE, b'u'],
+        SharedValueName::Alerts => vec![SHARED_VALUE, b'n'],
     }
 }
 

@@ -2,10 +2,10 @@
 //!
 //! This file has the timing rules. Each job stores the holder together with its own progress, so that one write updates
 //! both: a list sync in the catalog, the backup change log in its head file, and webhook delivery, alerts and backup
-//! jobs in a [`CellLease`]. A lease only avoids duplicate work. A paused router can outlive it, so the job's writes must
+//! jobs in a [`SharedValueLease`]. A lease only avoids duplicate work. A paused router can outlive it, so the job's writes must
 //! be safe on their own.
 
-mod cell;
+mod shared_value;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 
-pub use self::cell::{CellLease, LeaseReading, LeaseRecord, LeaseWriteError};
+pub use self::shared_value::{LeaseReading, LeaseRecord, LeaseWriteError, SharedValueLease};
 
 /// One router's side of a lease.
 pub struct Lease<Id = u64> {

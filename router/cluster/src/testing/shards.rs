@@ -1,7 +1,7 @@
 //! The fake cluster's shards: their state as plain maps, and their commands and queries.
 //!
 //! A list version is stored in blocks of 10,000 numbers, in which a line is a number's last 4 digits. An import stages
-//! runs (ranges) of blocks or amends single ones, and then seals the version as complete. A cell is a named
+//! runs (ranges) of blocks or amends single ones, and then seals the version as complete. A shared value is a named
 //! compare-and-swap register, and a feed is an event log. A barrier sets the minimum catalog revision for checks, and a
 //! sweep expires entries; the fake ignores both. Unlike a real shard, it does not require a version's parent to be
 //! sealed.
@@ -11,7 +11,6 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use dnc_core::base::ids::{Position, RequestId, ShardId, TenantId, VersionId};
 use dnc_core::number::PhoneNumber;
 use dnc_core::number::block::{Block, BlockId};
-use dnc_core::shard::cell::{CellName, CoordinationCell};
 use dnc_core::shard::command::{
     BlockEdit, BlockRun, DiffCounts, SealSummary, ShardCommand, ShardRejection, ShardReply,
 };
@@ -21,6 +20,7 @@ use dnc_core::shard::job::Job;
 use dnc_core::shard::journal::{JournalEntry, JournalPage};
 use dnc_core::shard::number_history::{HistoryPage, HistoryQuery, NumberHistory};
 use dnc_core::shard::query::{QueryResponse, ShardQuery};
+use dnc_core::shard::shared_value::{SharedValue, SharedValueName};
 use jiff::civil::Date;
 
 use super::SHARDS;
@@ -42,7 +42,7 @@ pub struct Shards {
     /// Each shard's queue of audit batches. The fake ignores a queue's capacity unless it is 0.
     journals: HashMap<ShardId, Vec<(Position, JournalEntry)>>,
     total_audit_batches: u64,
-    cells: HashMap<CellName, CoordinationCell>,
+    shared_values: HashMap<SharedValueName, SharedValue>,
     jobs: HashMap<(TenantId, RequestId), Job>,
     /// Each feed is stored as a single page.
     feeds: Vec<((ShardId, Topic), FeedPage)>,
@@ -101,11 +101,13 @@ impl Shards {
                 self.journals.entry(shard).or_default().retain(|(position, _)| position > through);
                 ShardReply::Done
             }
-            ShardCommand::SetCell(name, cell) if cell.can_replace(self.cells.entry(*name).or_default()) => {
-                self.cells.insert(*name, cell.clone());
+            ShardCommand::SetSharedValue(name, shared_value)
+                if shared_value.can_replace(self.shared_values.entry(*name).or_default()) =>
+            {
+                self.shared_values.insert(*name, shared_value.clone());
                 ShardReply::Done
             }
-            ShardCommand::SetCell(..) => ShardReply::Rejected(ShardRejection::ConcurrentChange),
+            ShardCommand::SetSharedValue(..) => ShardReply::Rejected(ShardRejection::ConcurrentChange),
             ShardCommand::PutJob { job, .. } => {
                 self.jobs.insert((job.tenant, job.id), (**job).clone());
                 ShardReply::Done
@@ -147,7 +149,9 @@ impl Shards {
                 let entries = self.journals.get(&shard).cloned().unwrap_or_default();
                 Some(QueryResponse::Journal(JournalPage { entries, more: false }))
             }
-            ShardQuery::Cell(name) => Some(QueryResponse::Cell(self.cells.get(name).cloned().unwrap_or_default())),
+            ShardQuery::SharedValue(name) => {
+                Some(QueryResponse::SharedValue(self.shared_values.get(name).cloned().unwrap_or_default()))
+            }
             ShardQuery::Feed { topic, after, .. } => {
                 let feed = self.feeds.iter().find(|(key, _)| *key == (shard, *topic));
                 let mut page = feed.map(|(_, page)| page.clone()).unwrap_or_default();

@@ -1,11 +1,11 @@
-//! Lets one router at a time do a long job on the backup location. The lease is in a cell (a shared value in shard 0),
+//! Lets one router at a time do a long job on the backup location. The lease is in a shared value in shard 0,
 //! and ends seconds after its holder dies. It only avoids duplicate work, so a job also runs while that shard is down.
 
 use std::time::Duration;
 
 use dnc_cluster::SharedCluster;
-use dnc_cluster::lease::{CellLease, LeaseReading, LeaseRecord, LeaseStatus, LeaseWriteError, VersionWatch};
-use dnc_core::shard::cell::CellName;
+use dnc_cluster::lease::{LeaseReading, LeaseRecord, LeaseStatus, LeaseWriteError, SharedValueLease, VersionWatch};
+use dnc_core::shard::shared_value::SharedValueName;
 use dnc_retry::Periodic;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
@@ -17,7 +17,7 @@ const RENEW_INTERVAL: Duration = Duration::from_secs(3);
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
 const NO_HOLDER: u64 = 0;
 
-/// The cell's value, stored as a pair.
+/// The stored value, stored as a pair.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(from = "(u64, u64)", into = "(u64, u64)")]
 struct JobRecord {
@@ -28,8 +28,8 @@ struct JobRecord {
 
 /// One chance to run a job.
 pub struct JobLease {
-    lease: CellLease<JobRecord>,
-    /// `None` if the cell could not be read.
+    lease: SharedValueLease<JobRecord>,
+    /// `None` if the shared value could not be read.
     reading: Option<LeaseReading<JobRecord>>,
 }
 
@@ -67,7 +67,8 @@ impl JobLease {
     pub async fn read(cluster: &SharedCluster, watch: &VersionWatch) -> Self {
         let holder = rand::random_range(NO_HOLDER + 1..=u64::MAX);
         let duration = Duration::from_millis(DURATION_MS);
-        let lease = CellLease::new(cluster.clone(), CellName::BackupStart, holder, duration, watch.clone());
+        let lease =
+            SharedValueLease::new(cluster.clone(), SharedValueName::BackupStart, holder, duration, watch.clone());
         let reading = lease.read().await.ok();
         Self { lease, reading }
     }
@@ -109,7 +110,7 @@ impl JobLease {
 #[cfg(test)]
 mod tests {
     use dnc_clock::{DAY_MS, now_ms};
-    use dnc_cluster::cells;
+    use dnc_cluster::shared_values;
     use dnc_cluster::testing::FakeCluster;
     use tokio::time::advance;
 
@@ -136,15 +137,17 @@ mod tests {
         }
     }
 
-    /// Reads the cell as release 0.4 does: its version, and the renewal time with the holder.
+    /// Reads the shared value as release 0.4 does: its version, and the renewal time with the holder.
     async fn read_as_0_4(fake: &FakeCluster) -> (u64, (u64, u64)) {
-        cells::read(&fake.shared(), CellName::BackupStart).await.unwrap()
+        shared_values::read(&fake.shared(), SharedValueName::BackupStart).await.unwrap()
     }
 
     /// Renews the lease as a router of release 0.4 whose clock shows `clock_ms`.
     async fn renew_as_0_4(fake: &FakeCluster, clock_ms: u64) {
         let (version, _) = read_as_0_4(fake).await;
-        let written = cells::compare_and_swap(&fake.shared(), CellName::BackupStart, version, &(clock_ms, 7_u64)).await;
+        let written =
+            shared_values::compare_and_swap(&fake.shared(), SharedValueName::BackupStart, version, &(clock_ms, 7_u64))
+                .await;
         assert_eq!(written, Ok(true));
     }
 
@@ -198,7 +201,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn job_runs_while_the_cell_cannot_be_read() {
+    async fn job_runs_while_the_lease_cannot_be_read() {
         let fake = FakeCluster::at_latest_level();
         fake.fail_queries();
         assert!(Router::of(&fake).runs_a_job().await);

@@ -7,9 +7,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use dnc_cluster::{SharedCluster, cells};
+use dnc_cluster::{SharedCluster, shared_values};
 use dnc_core::base::ids::{Position, ShardId};
-use dnc_core::shard::cell::CellName;
+use dnc_core::shard::shared_value::SharedValueName;
 use dnc_proof::merkle::Tree;
 use serde::{Deserialize, Serialize};
 
@@ -56,14 +56,14 @@ pub struct LogHead {
 impl LogHead {
     /// Reads the current head from its shard.
     pub async fn read(cluster: &SharedCluster) -> Result<LogHead, Error> {
-        let (version, head) = cells::read(cluster, CellName::AuditHead).await?;
+        let (version, head) = shared_values::read(cluster, SharedValueName::AuditHead).await?;
         Ok(LogHead { version, ..head })
     }
 
     /// Replaces the head that this one was derived from. After [`Error::Conflict`], an earlier attempt of this write
     /// may still have succeeded.
     pub async fn write(&self, cluster: &SharedCluster) -> Result<(), Error> {
-        if cells::compare_and_swap(cluster, CellName::AuditHead, self.version, self).await? {
+        if shared_values::compare_and_swap(cluster, SharedValueName::AuditHead, self.version, self).await? {
             Ok(())
         } else {
             Err(Error::Conflict)

@@ -2,14 +2,14 @@
 //! inferred does not stop a cluster that has served since before it.
 //!
 //! A router that has just started knows nothing about the time before. So while such a mark exists, the routers that have
-//! served since before it advance a cell (a shared value in shard 0), and a router that sees the cell advance joins them.
+//! served since before it advance a shared value in shard 0, and a router that sees the shared value advance joins them.
 
 use std::time::Duration;
 
 use dnc_clock::now_ms;
-use dnc_cluster::{SharedCluster, cells};
+use dnc_cluster::{SharedCluster, shared_values};
 use dnc_core::base::release::LEVEL_6;
-use dnc_core::shard::cell::CellName;
+use dnc_core::shard::shared_value::SharedValueName;
 use dnc_retry::Periodic;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -29,7 +29,7 @@ struct Stretch {
     started: Instant,
     /// The last successful probe, by both clocks: the monotonic one stands still while the machine is suspended.
     last_probe: (Instant, u64),
-    cell_version: u64,
+    value_version: u64,
 }
 
 impl Stretch {
@@ -53,29 +53,31 @@ impl Continuity {
     pub async fn run(&self, cluster: &SharedCluster, contested_ms: impl Fn() -> Option<u64>) {
         let round = || async {
             let catalog = &cluster.snapshot().catalog;
-            // Any cell serves as a probe, and older nodes know only some.
-            let cell = if catalog.level >= LEVEL_6 { CellName::UnbrokenService } else { CellName::AuditHead };
-            if let Ok((version, serde::de::IgnoredAny)) = cells::read(cluster, cell).await {
-                self.record_probe((cell == CellName::UnbrokenService).then_some(version), now_ms());
-                if cell == CellName::UnbrokenService
+            // Any shared value serves as a probe, and older nodes know only some.
+            let shared_value =
+                if catalog.level >= LEVEL_6 { SharedValueName::UnbrokenService } else { SharedValueName::AuditHead };
+            if let Ok((version, serde::de::IgnoredAny)) = shared_values::read(cluster, shared_value).await {
+                self.record_probe((shared_value == SharedValueName::UnbrokenService).then_some(version), now_ms());
+                if shared_value == SharedValueName::UnbrokenService
                     && contested_ms().is_some_and(|ms| self.predates(ms, now_ms()) == Some(true))
                 {
-                    let _ = cells::compare_and_swap(cluster, cell, version, &rand::random::<u64>()).await;
+                    let _ =
+                        shared_values::compare_and_swap(cluster, shared_value, version, &rand::random::<u64>()).await;
                 }
             }
         };
         Periodic::every(PROBE_INTERVAL).starting_now().run(round).await;
     }
 
-    fn record_probe(&self, cell_version: Option<u64>, now_ms: u64) {
-        let (mut state, cell_version, last_probe) =
-            (self.0.lock(), cell_version.unwrap_or(0), (Instant::now(), now_ms));
+    fn record_probe(&self, value_version: Option<u64>, now_ms: u64) {
+        let (mut state, value_version, last_probe) =
+            (self.0.lock(), value_version.unwrap_or(0), (Instant::now(), now_ms));
         let stretch = match state.filter(|stretch| stretch.is_current(now_ms)) {
-            Some(stretch) if stretch.cell_version < cell_version => {
-                Stretch { since_ms: 0, last_probe, cell_version, ..stretch }
+            Some(stretch) if stretch.value_version < value_version => {
+                Stretch { since_ms: 0, last_probe, value_version, ..stretch }
             }
             Some(stretch) => Stretch { last_probe, ..stretch },
-            None => Stretch { since_ms: now_ms, started: last_probe.0, last_probe, cell_version },
+            None => Stretch { since_ms: now_ms, started: last_probe.0, last_probe, value_version },
         };
         *state = Some(stretch);
     }
@@ -88,10 +90,10 @@ mod tests {
     const MARK_MS: u64 = 1_000_000;
 
     /// Probes every 3 seconds from `from_ms` to `to_ms`.
-    async fn serve(continuity: &Continuity, from_ms: u64, to_ms: u64, cell_version: u64) {
+    async fn serve(continuity: &Continuity, from_ms: u64, to_ms: u64, value_version: u64) {
         for now_ms in (from_ms..=to_ms).step_by(3_000) {
             tokio::time::advance(PROBE_INTERVAL).await;
-            continuity.record_probe(Some(cell_version), now_ms);
+            continuity.record_probe(Some(value_version), now_ms);
         }
     }
 

@@ -1,17 +1,17 @@
 //! Tracks the last message and the last rejected request of each inbound webhook. Routers buffer these in memory, and
-//! merge them into one cell (a shared value in shard 0).
+//! merge them into one shared value in shard 0.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use dnc_clock::now_ms;
-use dnc_cluster::{can_serve, cells};
+use dnc_cluster::{can_serve, shared_values};
 use dnc_core::base::ids::RequestId;
 use dnc_core::base::release::LEVEL_5;
 use dnc_core::catalog::Catalog;
 use dnc_core::catalog::webhook::Direction;
 use dnc_core::registry::MAX_NAME_LEN;
-use dnc_core::shard::cell::CellName;
+use dnc_core::shard::shared_value::SharedValueName;
 use dnc_retry::Periodic;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -97,7 +97,7 @@ impl Webhooks {
         }
     }
 
-    /// Periodically flushes this router's inbound activity until `stop` is canceled. The cell exists from feature
+    /// Periodically flushes this router's inbound activity until `stop` is canceled. The shared value exists from feature
     /// level 5.
     pub async fn run_activity_flusher(self, stop: CancellationToken) {
         let round = || async {
@@ -121,13 +121,15 @@ impl Webhooks {
     }
 
     async fn flush_activity(&self, catalog: &Catalog, pending: &Activities) -> bool {
-        let Ok((version, mut stored)) = cells::read::<Activities>(&self.cluster, CellName::InboundActivity).await
+        let Ok((version, mut stored)) =
+            shared_values::read::<Activities>(&self.cluster, SharedValueName::InboundActivity).await
         else {
             return false;
         };
         pending.iter().for_each(|(id, activity)| stored.entry(*id).or_default().merge(activity));
         let existing = catalog.tenants.values().flat_map(|tenant| tenant.webhooks.values());
         let stored: Activities = existing.filter_map(|webhook| stored.remove_entry(&webhook.id)).collect();
-        cells::compare_and_swap(&self.cluster, CellName::InboundActivity, version, &stored).await == Ok(true)
+        shared_values::compare_and_swap(&self.cluster, SharedValueName::InboundActivity, version, &stored).await
+            == Ok(true)
     }
 }

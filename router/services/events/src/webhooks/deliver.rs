@@ -7,7 +7,7 @@
 //! parking limit are dropped, and the webhook is marked as having missed events. Once the target has accepted most of
 //! the parked ones, a resync resends all active opt-outs.
 //!
-//! State is saved in cells, which are versioned values in shard 0.
+//! State is saved in shared values, which are versioned values in shard 0.
 
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
@@ -15,12 +15,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_clock::now_ms;
-use dnc_cluster::{cells, commit};
+use dnc_cluster::{commit, shared_values};
 use dnc_core::base::ids::{RequestId, TenantId};
 use dnc_core::base::release::LEVEL_5;
 use dnc_core::catalog::Change;
 use dnc_core::catalog::webhook::{Direction, Outbound, Webhook};
-use dnc_core::shard::cell::CellName;
+use dnc_core::shard::shared_value::SharedValueName;
 use dnc_optouts::suppress::SearchRequest;
 use dnc_proto::v1;
 use dnc_retry::{RetryPolicy, retry_until_done};
@@ -93,9 +93,9 @@ struct DeliveryWorker {
     resync_page: Option<(VecDeque<Event>, String)>,
     /// No page is read before this time.
     page_due: Instant,
-    /// The versions of the cells for the parked events and the delivery log. `None` below feature level 5, which has
+    /// The versions of the shared values for the parked events and the delivery log. `None` below feature level 5, which has
     /// neither.
-    cell_versions: Option<(u64, u64)>,
+    value_versions: Option<(u64, u64)>,
     log: VecDeque<Attempt>,
     /// When to save the delivery log. `None` if it is unchanged.
     log_due: Option<Instant>,
@@ -176,22 +176,23 @@ impl Delivery {
         !options.skipped.contains(&event.id) && (options.vicidial.is_none() || event.number.is_some())
     }
 
-    async fn read_cell<T: DeserializeOwned + Default>(
+    async fn read_shared_value<T: DeserializeOwned + Default>(
         &self,
-        name: fn(RequestId) -> CellName,
+        name: fn(RequestId) -> SharedValueName,
     ) -> Result<(u64, T), ExitReason> {
-        let result = cells::read(&self.webhooks.cluster, name(self.webhook.id)).await;
+        let result = shared_values::read(&self.webhooks.cluster, name(self.webhook.id)).await;
         result.map_err(|_| ExitReason::Restart("failed to read its saved state".into()))
     }
 
-    /// Writes a cell with compare-and-swap. Fails if another router has changed it.
-    async fn write_cell(
+    /// Writes a shared value with compare-and-swap. Fails if another router has changed it.
+    async fn write_shared_value(
         &self,
-        name: fn(RequestId) -> CellName,
+        name: fn(RequestId) -> SharedValueName,
         version: &mut u64,
         value: &(impl Serialize + Sync),
     ) -> Result<(), ExitReason> {
-        let result = cells::compare_and_swap(&self.webhooks.cluster, name(self.webhook.id), *version, value).await;
+        let result =
+            shared_values::compare_and_swap(&self.webhooks.cluster, name(self.webhook.id), *version, value).await;
         *version += 1;
         if result == Ok(true) { Ok(()) } else { Err(ExitReason::Restart("failed to save its state".into())) }
     }
@@ -234,21 +235,23 @@ impl DeliveryWorker {
             cursor: checkpoint.cursor.clone(),
         };
         subscription.set_filter(&request).await.map_err(to_exit)?;
-        let (mut cell_versions, mut parked, mut log) = (None, Vec::<OutgoingEvent>::new(), VecDeque::new());
+        let (mut value_versions, mut parked, mut log) = (None, Vec::<OutgoingEvent>::new(), VecDeque::new());
         if webhooks.cluster.wait_for_level(LEVEL_5).await {
             let (mut parked_version, log_version);
-            ((parked_version, parked), (log_version, log)) =
-                (delivery.read_cell(CellName::Parked).await?, delivery.read_cell(CellName::DeliveryLog).await?);
+            ((parked_version, parked), (log_version, log)) = (
+                delivery.read_shared_value(SharedValueName::Parked).await?,
+                delivery.read_shared_value(SharedValueName::DeliveryLog).await?,
+            );
             let count = parked.len();
             parked.retain(|event| {
                 event.parked_ms > outbound.options.skip_parked_ms && !outbound.options.skipped.contains(&event.id)
             });
             if parked.len() < count {
-                delivery.write_cell(CellName::Parked, &mut parked_version, &parked).await?;
+                delivery.write_shared_value(SharedValueName::Parked, &mut parked_version, &parked).await?;
             }
-            cell_versions = Some((parked_version, log_version));
+            value_versions = Some((parked_version, log_version));
         }
-        let queue = DeliveryQueue::new(checkpoint, parked, cell_versions.is_some(), Instant::now());
+        let queue = DeliveryQueue::new(checkpoint, parked, value_versions.is_some(), Instant::now());
         let (in_flight, page_due) = (JoinSet::new(), Instant::now());
         Ok(Self {
             delivery,
@@ -257,7 +260,7 @@ impl DeliveryWorker {
             in_flight,
             resync_page: None,
             page_due,
-            cell_versions,
+            value_versions,
             log,
             log_due: None,
         })
@@ -396,14 +399,18 @@ impl DeliveryWorker {
             self.delivery
                 .with_progress(|progress| (progress.loss_detected_ms, progress.overflow_ms) = (now_ms(), now_ms()));
         }
-        if let Some((parked_version, log_version)) = &mut self.cell_versions {
+        if let Some((parked_version, log_version)) = &mut self.value_versions {
             if self.queue.take_dirty() {
                 self.delivery
-                    .write_cell(CellName::Parked, parked_version, &self.queue.parked().collect::<Vec<_>>())
+                    .write_shared_value(
+                        SharedValueName::Parked,
+                        parked_version,
+                        &self.queue.parked().collect::<Vec<_>>(),
+                    )
                     .await?;
             }
             if self.log_due.take_if(|due| *due <= Instant::now()).is_some() {
-                self.delivery.write_cell(CellName::DeliveryLog, log_version, &self.log).await?;
+                self.delivery.write_shared_value(SharedValueName::DeliveryLog, log_version, &self.log).await?;
             }
         }
         let (Checkpoint { cursor, resync }, (pending, oldest_ms)) =

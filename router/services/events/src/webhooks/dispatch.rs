@@ -1,15 +1,15 @@
-//! Runs the delivery tasks of all outbound webhooks on the one router that holds the delivery lease. One cell (a
-//! versioned value in shard 0) stores the lease holder and each webhook's progress.
+//! Runs the delivery tasks of all outbound webhooks on the one router that holds the delivery lease. One shared value
+//! in shard 0 stores the lease holder and each webhook's progress.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use dnc_cluster::lease::{CellLease, LeaseReading, LeaseRecord, LeaseStatus};
+use dnc_cluster::lease::{LeaseReading, LeaseRecord, LeaseStatus, SharedValueLease};
 use dnc_core::base::ids::{RequestId, TenantId};
 use dnc_core::catalog::Catalog;
 use dnc_core::catalog::webhook::{Direction, Outbound, Webhook};
-use dnc_core::shard::cell::CellName;
+use dnc_core::shard::shared_value::SharedValueName;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::task::{AbortHandle, JoinSet};
@@ -20,14 +20,14 @@ use super::Webhooks;
 use super::deliver::Delivery;
 use crate::telemetry;
 
-/// How often the lease holder rewrites the cell, and how often other routers read it.
+/// How often the lease holder rewrites the shared value, and how often other routers read it.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const LEASE_DURATION: Duration = Duration::from_secs(10);
 /// A webhook is reported as failing after this long without a running delivery task. Longer than a takeover or an
 /// election.
 pub const STALL_THRESHOLD: Duration = Duration::from_secs(30);
 
-/// The value of the deliveries cell.
+/// The content of the shared value `Deliveries`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Deliveries {
     /// The lease ID of the router that is delivering. `None` if it has released the lease.
@@ -141,13 +141,18 @@ impl Deliveries {
 
 impl Webhooks {
     /// Delivers events whenever no other router holds the lease, until `stop` is canceled. A router without a secret
-    /// key only watches the cell.
+    /// key only watches the shared value.
     pub async fn run_dispatcher(self, stop: CancellationToken) {
         let watch = self.lease_watch.clone();
-        let mut lease =
-            CellLease::new(self.cluster.clone(), CellName::Deliveries, rand::random(), LEASE_DURATION, watch);
+        let mut lease = SharedValueLease::new(
+            self.cluster.clone(),
+            SharedValueName::Deliveries,
+            rand::random(),
+            LEASE_DURATION,
+            watch,
+        );
         while !stop.is_cancelled() {
-            let read_cell = async {
+            let read_shared_value = async {
                 if self
                     .cluster
                     .wait_for(LEASE_DURATION, |catalog| outbound_webhooks(catalog).next().is_some())
@@ -159,7 +164,8 @@ impl Webhooks {
                 }
                 lease.read().await.ok()
             };
-            if let Some(LeaseReading { version, record, status }) = stop.run_until_cancelled(read_cell).await.flatten()
+            if let Some(LeaseReading { version, record, status }) =
+                stop.run_until_cancelled(read_shared_value).await.flatten()
                 && self.secrets.has_key()
                 && status != LeaseStatus::HeldByOther
             {
@@ -170,7 +176,7 @@ impl Webhooks {
         }
     }
 
-    /// Returns when deliveries stalled, if the cell has been at `version` for at least `STALL_THRESHOLD`.
+    /// Returns when deliveries stalled, if the shared value has been at `version` for at least `STALL_THRESHOLD`.
     pub(super) fn stalled_since_ms(&self, version: u64) -> Option<u64> {
         self.lease_watch
             .first_observation(version)
@@ -181,7 +187,7 @@ impl Webhooks {
     /// Runs the delivery tasks for as long as this router can renew the lease and an outbound webhook exists.
     async fn deliver_all(
         &self,
-        lease: &mut CellLease<Deliveries>,
+        lease: &mut SharedValueLease<Deliveries>,
         first_version: u64,
         deliveries: Deliveries,
         stop: &CancellationToken,

@@ -16,7 +16,7 @@ const MAX_ACTIVE_KEYS: usize = 8;
 const MAX_PARKED_IN_FLIGHT: usize = 2;
 /// The limit on events that are neither delivered nor parked.
 const MAX_PENDING: usize = 256;
-/// All parked events must fit in one cell (a single stored value in shard 0).
+/// All parked events must fit in one shared value.
 const MAX_PARKED_BYTES: usize = 400 << 10;
 /// The delays between attempts to deliver one event.
 const RETRY_POLICY: RetryPolicy = RetryPolicy::jittered(Duration::from_secs(1), Duration::from_secs(600));

@@ -1,13 +1,13 @@
 //! Operations for troubleshooting an outbound webhook: read its delivery log, skip or replay events, resync opt-outs,
 //! and send a test event.
 //!
-//! From feature level 5, the delivery log and parked events are stored in cells (versioned values in shard 0).
+//! From feature level 5, the delivery log and parked events are stored in shared values in shard 0.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use dnc_clock::{format_rfc3339, now_ms};
-use dnc_cluster::cells;
+use dnc_cluster::shared_values;
 use dnc_cluster::shares::Account;
 use dnc_core::base::failure::InvalidField;
 use dnc_core::base::ids::{RequestId, TenantId};
@@ -15,7 +15,7 @@ use dnc_core::base::release::LEVEL_5;
 use dnc_core::catalog::CatalogRejection;
 use dnc_core::catalog::webhook::{Direction, Outbound, OutboundOptions, Webhook};
 use dnc_core::number::PhoneNumber;
-use dnc_core::shard::cell::CellName;
+use dnc_core::shard::shared_value::SharedValueName;
 use dnc_optouts::suppress;
 use dnc_proto::v1;
 use futures::{StreamExt, TryStreamExt};
@@ -48,8 +48,8 @@ impl Webhooks {
         if self.cluster.snapshot().catalog.level < LEVEL_5 {
             return Ok(v1::DeliveryLog::default());
         }
-        let log = cells::read::<VecDeque<Attempt>>(&self.cluster, CellName::DeliveryLog(webhook.id));
-        let parked = cells::read::<Vec<OutgoingEvent>>(&self.cluster, CellName::Parked(webhook.id));
+        let log = shared_values::read::<VecDeque<Attempt>>(&self.cluster, SharedValueName::DeliveryLog(webhook.id));
+        let parked = shared_values::read::<Vec<OutgoingEvent>>(&self.cluster, SharedValueName::Parked(webhook.id));
         let ((_, log), (_, parked)) = tokio::try_join!(log, parked).map_err(|_| Error::NotReady)?;
         let to_proto = |event: OutgoingEvent| v1::ParkedEvent {
             event_id: event.id,
@@ -165,9 +165,9 @@ impl Webhooks {
         if self.cluster.snapshot().catalog.level < LEVEL_5 {
             return;
         }
-        for name in [CellName::Parked(webhook), CellName::DeliveryLog(webhook)] {
-            if let Ok((version @ 1.., _)) = cells::read::<serde::de::IgnoredAny>(&self.cluster, name).await
-                && cells::compare_and_swap(&self.cluster, name, version, &Vec::<u8>::new()).await != Ok(true)
+        for name in [SharedValueName::Parked(webhook), SharedValueName::DeliveryLog(webhook)] {
+            if let Ok((version @ 1.., _)) = shared_values::read::<serde::de::IgnoredAny>(&self.cluster, name).await
+                && shared_values::compare_and_swap(&self.cluster, name, version, &Vec::<u8>::new()).await != Ok(true)
             {
                 tracing::warn!("failed to delete the delivery log of a deleted webhook");
             }

@@ -1,16 +1,16 @@
 //! Converts webhooks and their delivery status to API messages.
 //!
-//! The status is stored in cells (versioned values in shard 0), and inbound activity only from feature level 5. An
+//! The status is stored in shared values in shard 0, and inbound activity only from feature level 5. An
 //! `edition` is a webhook's resource version, and a `refusal` is a rejected inbound request. *Parked* events are set
 //! aside for retries, and a *resync* resends all active opt-outs.
 
 use dnc_clock::format_rfc3339;
-use dnc_cluster::cells;
+use dnc_cluster::shared_values;
 use dnc_core::base::ids::TenantId;
 use dnc_core::base::release::LEVEL_5;
 use dnc_core::catalog::tenant::Tenant;
 use dnc_core::catalog::webhook::{Direction, Inbound, Outbound, Webhook};
-use dnc_core::shard::cell::CellName;
+use dnc_core::shard::shared_value::SharedValueName;
 use dnc_proto::v1;
 
 use super::activity::Activities;
@@ -140,13 +140,17 @@ impl Webhooks {
         let level = self.cluster.snapshot().catalog.level;
         let deliveries = async {
             if level >= dnc_core::base::release::EVENTS_LEVEL {
-                cells::read::<Deliveries>(&self.cluster, CellName::Deliveries).await.ok()
+                shared_values::read::<Deliveries>(&self.cluster, SharedValueName::Deliveries).await.ok()
             } else {
                 None
             }
         };
         let inbound = async {
-            if level >= LEVEL_5 { cells::read(&self.cluster, CellName::InboundActivity).await.ok() } else { None }
+            if level >= LEVEL_5 {
+                shared_values::read(&self.cluster, SharedValueName::InboundActivity).await.ok()
+            } else {
+                None
+            }
         };
         let (deliveries, inbound) = tokio::join!(deliveries, inbound);
         WebhookStatuses {

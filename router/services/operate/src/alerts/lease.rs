@@ -1,12 +1,12 @@
-//! The lease of the one router that sends alerts. Its cell also has what was sent. While the cell's shard is down, the
+//! The lease of the one router that sends alerts. Its shared value also has what was sent. While its shard is down, the
 //! last holder continues from memory, because an outage is what people most need to hear of.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use dnc_cluster::SharedCluster;
-use dnc_cluster::lease::{CellLease, LeaseReading, LeaseRecord, LeaseStatus, LeaseWriteError, VersionWatch};
-use dnc_core::shard::cell::CellName;
+use dnc_cluster::lease::{LeaseReading, LeaseRecord, LeaseStatus, LeaseWriteError, SharedValueLease, VersionWatch};
+use dnc_core::shard::shared_value::SharedValueName;
 use serde::{Deserialize, Serialize};
 
 use super::delivery::Channel;
@@ -15,7 +15,7 @@ use super::digest::Notified;
 /// Longer than a round in which every destination times out.
 const DURATION: Duration = Duration::from_secs(120);
 
-/// The value of the alerts cell.
+/// The content of the shared value `Alerts`.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct AlertState {
     /// The name of a router, so that it continues after a restart. Empty before the first write.
@@ -35,7 +35,7 @@ pub struct ChannelState {
 }
 
 pub struct SenderLease {
-    lease: CellLease<AlertState>,
+    lease: SharedValueLease<AlertState>,
     /// `Some` while this router is the last known holder.
     pub state: Option<AlertState>,
 }
@@ -55,12 +55,18 @@ impl LeaseRecord for AlertState {
 
 impl SenderLease {
     pub fn new(cluster: SharedCluster, router_name: &str) -> Self {
-        let lease = CellLease::new(cluster, CellName::Alerts, router_name.into(), DURATION, VersionWatch::default());
+        let lease = SharedValueLease::new(
+            cluster,
+            SharedValueName::Alerts,
+            router_name.into(),
+            DURATION,
+            VersionWatch::default(),
+        );
         Self { lease, state: None }
     }
 
     /// Takes or extends the lease, and stores what was sent. Returns the status that the lease had before, or `None` if
-    /// the cell cannot be read.
+    /// the shared value cannot be read.
     pub async fn renew(&mut self) -> Option<LeaseStatus> {
         let LeaseReading { version, record, status } = self.lease.read().await.ok()?;
         if status != LeaseStatus::HeldBySelf {
@@ -81,13 +87,13 @@ impl SenderLease {
 #[cfg(test)]
 mod tests {
     use dnc_clock::{DAY_MS, now_ms};
-    use dnc_cluster::cells;
+    use dnc_cluster::shared_values;
     use dnc_cluster::testing::FakeCluster;
     use tokio::time::advance;
 
     use super::*;
 
-    /// The cell's value as release 0.4 defines it, without any channels.
+    /// The stored value as release 0.4 defines it, without any channels.
     #[derive(Default, Serialize, Deserialize)]
     struct ReleasedState {
         holder: String,
@@ -97,14 +103,17 @@ mod tests {
     }
 
     async fn read_as_0_4(fake: &FakeCluster) -> (u64, ReleasedState) {
-        cells::read(&fake.shared(), CellName::Alerts).await.unwrap()
+        shared_values::read(&fake.shared(), SharedValueName::Alerts).await.unwrap()
     }
 
     /// Renews the lease as the router `old:1` of release 0.4, whose clock shows `renewed_ms`.
     async fn renew_as_0_4(fake: &FakeCluster, renewed_ms: u64) {
         let (version, _) = read_as_0_4(fake).await;
         let state = ReleasedState { holder: "old:1".into(), renewed_ms, settings_nonce: [7; 12], ..Default::default() };
-        assert_eq!(cells::compare_and_swap(&fake.shared(), CellName::Alerts, version, &state).await, Ok(true));
+        assert_eq!(
+            shared_values::compare_and_swap(&fake.shared(), SharedValueName::Alerts, version, &state).await,
+            Ok(true)
+        );
     }
 
     async fn is_sender(router: &mut SenderLease) -> bool {
@@ -150,7 +159,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn only_the_last_holder_sends_while_the_cell_cannot_be_read() {
+    async fn only_the_last_holder_sends_while_the_lease_cannot_be_read() {
         let fake = FakeCluster::at_latest_level();
         let [mut holder, mut other] = ["a:1", "b:1"].map(|name| SenderLease::new(fake.shared(), name));
         assert_eq!([is_sender(&mut holder).await, is_sender(&mut other).await], [true, false]);

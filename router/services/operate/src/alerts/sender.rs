@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use dnc_clock::now_ms;
 use dnc_cluster::lease::LeaseStatus;
-use dnc_cluster::{SharedCluster, actor, can_serve, cells};
+use dnc_cluster::{SharedCluster, actor, can_serve, shared_values};
 use dnc_core::catalog::access::Principal;
-use dnc_core::shard::cell::CellName;
+use dnc_core::shard::shared_value::SharedValueName;
 use dnc_retry::Periodic;
 use tokio_util::sync::CancellationToken;
 
@@ -34,7 +34,7 @@ impl Alerts {
         match self.settings(catalog) {
             Err(error) => vec![error.to_string()],
             Ok(settings) if Channel::enabled(&settings).is_empty() || catalog.may_be_duplicate() => Vec::new(),
-            Ok(_) => match cells::read::<AlertState>(cluster, CellName::Alerts).await {
+            Ok(_) => match shared_values::read::<AlertState>(cluster, SharedValueName::Alerts).await {
                 Ok((_, state)) => state.channels.into_values().filter_map(|channel| channel.problem).collect(),
                 Err(_) => vec!["their status cannot be read".into()],
             },

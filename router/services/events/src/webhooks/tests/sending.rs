@@ -1,14 +1,14 @@
 //! Tests of outbound deliveries to failing targets and to VICIdial. Rejected events are parked (set aside and retried),
 //! and a resync resends all active opt-outs.
 //!
-//! Delivery state is stored in cells (versioned values in shard 0), and `edition` is a webhook's resource version.
+//! Delivery state is stored in shared values in shard 0, and `edition` is a webhook's resource version.
 //! `publish` emits opt-out events for an area code and a range of the last 4 digits.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use dnc_cluster::cells;
-use dnc_core::shard::cell::CellName;
+use dnc_cluster::shared_values;
+use dnc_core::shard::shared_value::SharedValueName;
 use dnc_optouts::suppress::Addition;
 use http::StatusCode;
 use parking_lot::Mutex;
@@ -106,9 +106,9 @@ async fn a_webhook_is_failing_while_no_router_has_the_secret_key() {
 async fn a_webhook_is_failing_while_its_delivery_cannot_start() {
     let (fake, started) = (FakeCluster::at_latest_level(), tokio::time::Instant::now());
     let (webhooks, cluster) = (create_idle_webhook(&fake).await, fake.shared());
-    let parked = CellName::Parked(webhooks.find(DEFAULT_TENANT_ID, "out").await.expect("found").id);
+    let parked = SharedValueName::Parked(webhooks.find(DEFAULT_TENANT_ID, "out").await.expect("found").id);
     assert_eq!(
-        cells::compare_and_swap(&cluster, parked, 0, &true).await,
+        shared_values::compare_and_swap(&cluster, parked, 0, &true).await,
         Ok(true),
         "store a corrupt list of parked events"
     );
@@ -116,7 +116,7 @@ async fn a_webhook_is_failing_while_its_delivery_cannot_start() {
     let stalled = wait_until(&webhooks, |status| status.state == "failing").await;
     assert!(started.elapsed() >= STALL_THRESHOLD && stalled.problem.contains("cannot start"), "{stalled:?}");
     assert_eq!(webhooks.list_all().await[0].1.problem_code, "cannot_start");
-    assert_eq!(cells::compare_and_swap(&cluster, parked, 1, &Vec::<bool>::new()).await, Ok(true));
+    assert_eq!(shared_values::compare_and_swap(&cluster, parked, 1, &Vec::<bool>::new()).await, Ok(true));
     wait_until(&webhooks, |status| status.state == "active").await;
 }
 
@@ -130,7 +130,7 @@ async fn webhook_is_paused_after_failing_for_a_day() {
     let failing = Some(OngoingFailure { edition: webhook.edition, since_ms: 1, reason: "502".into() });
     let mut deliveries = Deliveries::default();
     deliveries.progress.insert(webhook.id, DeliveryProgress { failing, ..DeliveryProgress::default() });
-    assert_eq!(cells::compare_and_swap(&cluster, CellName::Deliveries, 0, &deliveries).await, Ok(true));
+    assert_eq!(shared_values::compare_and_swap(&cluster, SharedValueName::Deliveries, 0, &deliveries).await, Ok(true));
     assert_eq!(webhooks.list_all().await[0].1.problem_code, "delivery_failed");
     tokio::spawn(webhooks.clone().run_dispatcher(CancellationToken::new()));
     publish(&fake, DEFAULT_TENANT_ID, 201, 0..1);
@@ -150,7 +150,7 @@ async fn resync_read_error_is_reported_and_does_not_block_new_events() {
     let resync = outbound.options.resync.map(|id| Resync { id, started_ms: 1, next_page: Some("unreadable".into()) });
     let mut deliveries = Deliveries::default();
     deliveries.progress.insert(webhook.id, DeliveryProgress { resync, ..DeliveryProgress::default() });
-    assert_eq!(cells::compare_and_swap(&cluster, CellName::Deliveries, 0, &deliveries).await, Ok(true));
+    assert_eq!(shared_values::compare_and_swap(&cluster, SharedValueName::Deliveries, 0, &deliveries).await, Ok(true));
     tokio::spawn(webhooks.clone().run_dispatcher(CancellationToken::new()));
     publish(&fake, DEFAULT_TENANT_ID, 201, 0..1);
     let stalled = wait_until(&webhooks, |status| status.delivered == 1 && status.state == "failing").await;

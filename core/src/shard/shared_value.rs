@@ -1,14 +1,14 @@
-//! Cells: small values that routers use to coordinate. One shard stores them, and every update is a compare-and-set.
+//! Small values that routers use to coordinate. One shard stores them, and every update is a compare-and-set.
 
 use serde::{Deserialize, Serialize};
 
 use crate::base::ids::{RequestId, ShardId};
 
-/// The shard that stores all cells.
-pub const CELL_SHARD: ShardId = ShardId(0);
+/// The shard that stores all shared values.
+pub const SHARED_VALUE_SHARD: ShardId = ShardId(0);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum CellName {
+pub enum SharedValueName {
     /// The head of the audit log.
     AuditHead,
     /// The router that delivers webhooks, and each webhook's progress.
@@ -29,21 +29,21 @@ pub enum CellName {
     Alerts,
 }
 
-/// A cell's versioned value, which is opaque to nodes.
+/// A versioned value, which is opaque to nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CoordinationCell {
-    /// Incremented by each write. 0 if the cell was never written.
+pub struct SharedValue {
+    /// Incremented by each write. 0 if the shared value was never written.
     pub version: u64,
     /// The value that a router wrote.
     #[serde(with = "serde_bytes")]
     pub bytes: Vec<u8>,
 }
 
-// === impl CoordinationCell ===
+// === impl SharedValue ===
 
-impl CoordinationCell {
+impl SharedValue {
     /// Whether this value is the next version of `stored`, or a retry of the write that stored it.
-    pub fn can_replace(&self, stored: &CoordinationCell) -> bool {
+    pub fn can_replace(&self, stored: &SharedValue) -> bool {
         self.version == stored.version + 1 || self == stored
     }
 }

@@ -1,19 +1,19 @@
-//! A lease in a [cell](crate::cells). The job defines the cell's value, so that one write renews the lease and stores
+//! A lease in a [shared value](crate::shared_values). The job defines its content, so that one write renews the lease and stores
 //! the job's progress.
 //!
-//! Every write advances the cell's version. A lease is free once this router has seen the same version for the lease's
+//! Every write advances the shared value's version. A lease is free once this router has seen the same version for the lease's
 //! duration on its monotonic clock, so no wall clock can shorten or prolong it.
 
 use std::time::Duration;
 
-use dnc_core::shard::cell::CellName;
+use dnc_core::shard::shared_value::SharedValueName;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{Lease, LeaseStatus, RenewError, VersionWatch};
-use crate::{QueryError, SharedCluster, WriteError, cells};
+use crate::{QueryError, SharedCluster, WriteError, shared_values};
 
-/// The value of a cell that stores a lease. The default value has no holder.
+/// The content of a shared value that stores a lease. The default value has no holder.
 pub trait LeaseRecord: Serialize + DeserializeOwned + Default + Sync {
     /// Identifies a holder.
     type Holder: Clone + PartialEq;
@@ -26,15 +26,15 @@ pub trait LeaseRecord: Serialize + DeserializeOwned + Default + Sync {
     fn set_holder(&mut self, holder: Option<Self::Holder>);
 }
 
-/// One router's side of a lease in a cell.
-pub struct CellLease<R: LeaseRecord> {
+/// One router's side of a lease in a shared value.
+pub struct SharedValueLease<R: LeaseRecord> {
     cluster: SharedCluster,
-    cell: CellName,
+    shared_value: SharedValueName,
     lease: Lease<R::Holder>,
     watch: VersionWatch,
 }
 
-/// The content of a lease's cell at one moment.
+/// The content of a lease's shared value at one moment.
 #[derive(Debug)]
 pub struct LeaseReading<R> {
     /// The version that the next write must replace.
@@ -43,31 +43,31 @@ pub struct LeaseReading<R> {
     pub status: LeaseStatus,
 }
 
-/// Why a write to a lease's cell was not confirmed.
+/// Why a write to a lease's shared value was not confirmed.
 #[derive(Debug, PartialEq, Eq)]
 pub enum LeaseWriteError {
-    /// The cell has changed since it was read.
+    /// The shared value has changed since it was read.
     Conflict,
-    /// The cell's shard did not confirm the write. It may have been applied.
+    /// The shared value's shard did not confirm the write. It may have been applied.
     Unavailable(WriteError),
 }
 
-impl<R: LeaseRecord> CellLease<R> {
+impl<R: LeaseRecord> SharedValueLease<R> {
     /// A lease that this router takes as `holder`, and that is free after `duration` without a write. `watch` has this
-    /// router's earlier observations of the cell.
+    /// router's earlier observations of the shared value.
     pub fn new(
         cluster: SharedCluster,
-        cell: CellName,
+        shared_value: SharedValueName,
         holder: R::Holder,
         duration: Duration,
         watch: VersionWatch,
     ) -> Self {
-        Self { cluster, cell, lease: Lease::with_id(holder, duration), watch }
+        Self { cluster, shared_value, lease: Lease::with_id(holder, duration), watch }
     }
 
-    /// Reads the cell. Another router's lease starts to age when this router first reads its version.
+    /// Reads the shared value. Another router's lease starts to age when this router first reads its version.
     pub async fn read(&self) -> Result<LeaseReading<R>, QueryError> {
-        let (version, record) = cells::read::<R>(&self.cluster, self.cell).await?;
+        let (version, record) = shared_values::read::<R>(&self.cluster, self.shared_value).await?;
         let status = self.lease.status(record.holder(), self.watch.observe(version));
         Ok(LeaseReading { version, record, status })
     }
@@ -76,31 +76,32 @@ impl<R: LeaseRecord> CellLease<R> {
     /// that version, with a status other than [`LeaseStatus::HeldByOther`].
     pub async fn acquire(&mut self, version: u64, record: &mut R) -> Result<(), LeaseWriteError> {
         record.set_holder(Some(self.lease.id()));
-        self.lease.acquire(write(&self.cluster, self.cell, version, record)).await
+        self.lease.acquire(write(&self.cluster, self.shared_value, version, record)).await
     }
 
     /// Like [`Self::acquire`], for a holder that must stop before another router can start. Fails once the lease has
     /// expired.
     pub async fn renew(&mut self, version: u64, record: &mut R) -> Result<(), RenewError<LeaseWriteError>> {
         record.set_holder(Some(self.lease.id()));
-        self.lease.renew(write(&self.cluster, self.cell, version, record)).await
+        self.lease.renew(write(&self.cluster, self.shared_value, version, record)).await
     }
 
     /// Replaces `version` with `record` and no holder, so that another router can take the lease without waiting.
     pub async fn release(&self, version: u64, record: &mut R) -> Result<(), LeaseWriteError> {
         record.set_holder(None);
-        write(&self.cluster, self.cell, version, record).await
+        write(&self.cluster, self.shared_value, version, record).await
     }
 }
 
 async fn write(
     cluster: &SharedCluster,
-    cell: CellName,
+    shared_value: SharedValueName,
     version: u64,
     record: &impl LeaseRecord,
 ) -> Result<(), LeaseWriteError> {
-    let is_written =
-        cells::compare_and_swap(cluster, cell, version, record).await.map_err(LeaseWriteError::Unavailable)?;
+    let is_written = shared_values::compare_and_swap(cluster, shared_value, version, record)
+        .await
+        .map_err(LeaseWriteError::Unavailable)?;
     if is_written { Ok(()) } else { Err(LeaseWriteError::Conflict) }
 }
 
@@ -132,12 +133,14 @@ mod tests {
         }
     }
 
-    fn two_routers() -> [CellLease<Job>; 2] {
+    fn two_routers() -> [SharedValueLease<Job>; 2] {
         let cluster = FakeCluster::at_latest_level().shared();
-        [1, 2].map(|id| CellLease::new(cluster.clone(), CellName::Deliveries, id, DURATION, VersionWatch::default()))
+        [1, 2].map(|id| {
+            SharedValueLease::new(cluster.clone(), SharedValueName::Deliveries, id, DURATION, VersionWatch::default())
+        })
     }
 
-    async fn status(lease: &CellLease<Job>) -> LeaseStatus {
+    async fn status(lease: &SharedValueLease<Job>) -> LeaseStatus {
         lease.read().await.unwrap().status
     }
 
