@@ -45,7 +45,7 @@ pub const LEVEL_5: u32 = 5;
 /// The level that enables the catalog's records of successors and restore kinds, archive takeover by command, backup
 /// key tracking, replaying the change log after a shard recovery, generic inbound webhooks, suspending a tenant
 /// without a resource version, records of imports and scrubs ([`crate::shard::job`]), previews, [`crate::optouts::undo`], saved layouts,
-/// the objections to lists that were cut, the settings of state rules, open contracts, refusals of consent,
+/// the safety checks for lists that were cut, the settings of state rules, open contracts, refusals of consent,
 /// grouped violation events, [`crate::shard::attempts`] and [`crate::optouts::reassigned`].
 pub const LEVEL_6: u32 = 6;
 

@@ -6,9 +6,9 @@
 mod format;
 pub mod list_name;
 mod list_time;
-mod objection;
 mod regions;
 pub mod rule;
+mod safety_failure;
 mod settings;
 mod states;
 mod sync;
@@ -23,8 +23,8 @@ use serde::{Deserialize, Serialize};
 
 pub use self::format::{Format, ParseFormatError};
 pub use self::list_time::ListTime;
-pub use self::objection::Objection;
 pub use self::regions::{RegionError, Regions, official_jurisdiction, summarize_areas};
+pub use self::safety_failure::SafetyFailure;
 pub use self::settings::{
     ChangeLimits, DEFAULT_KEEP_VERSIONS, FEDERAL_MAX_AGE_DAYS, FetchSettings, ParseSettings, Schedule, SealedKey,
     Settings, SubscriptionAccount,

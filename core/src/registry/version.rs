@@ -7,7 +7,7 @@ use std::sync::Arc;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
-use super::{ListTime, Objection};
+use super::{ListTime, SafetyFailure};
 use crate::base::ids::VersionId;
 use crate::number::PhoneNumber;
 use crate::number::area::Area;
@@ -120,8 +120,8 @@ pub struct ImportReport {
     /// Whether an operator overrode the safety checks.
     pub forced: bool,
     /// The failed safety checks. `None` for versions imported by release 0.1.
-    #[serde(default)]
-    pub objections: Option<Vec<Objection>>,
+    #[serde(default, rename = "objections")]
+    pub failures: Option<Vec<SafetyFailure>>,
 }
 
 // === impl ContentSummary ===

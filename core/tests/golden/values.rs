@@ -115,7 +115,7 @@ fn content(coverage: Coverage) -> ContentSummary {
         failed: 1,
         duration_ms: 70_000,
         forced: true,
-        objections: None,
+        failures: None,
     };
     ContentSummary {
         coverage,

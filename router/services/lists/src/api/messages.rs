@@ -256,7 +256,7 @@ fn report_to_proto(report: &ImportReport) -> v1::LoadReport {
 }
 
 fn objections_to_proto(report: &ImportReport) -> Vec<v1::Objection> {
-    report.objections.iter().flatten().map(import::objection_to_proto).collect()
+    report.failures.iter().flatten().map(import::objection_to_proto).collect()
 }
 
 /// Returns when the next sync is due, in Unix milliseconds: the time stored in the catalog, or else the schedule's next

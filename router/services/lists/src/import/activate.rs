@@ -8,14 +8,14 @@ use std::time::Duration;
 use dnc_clock::now_ms;
 use dnc_core::base::ids::VersionId;
 use dnc_core::catalog::{CatalogRejection, Change, Decision};
-use dnc_core::registry::{ContentSummary, Objection, Registry, SyncOutcome, SyncRecord, SyncTrigger, VersionState};
+use dnc_core::registry::{ContentSummary, Registry, SafetyFailure, SyncOutcome, SyncRecord, SyncTrigger, VersionState};
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_meta_client::ProposeError;
 use tokio::time::Instant;
 use tracing::{info, warn};
 use uuid::Uuid;
 
-use super::error::{Error, format_objections};
+use super::error::{Error, format_failures};
 use super::history::{self, Job};
 use super::ready::{self, ExpectedContent};
 use super::version::{PROPOSE_TIMEOUT, cancel_preload, propagate};
@@ -79,7 +79,7 @@ fn unlisted_notes(registry: &Registry, target: VersionId, content: &ContentSumma
 // === impl Imports ===
 
 impl Imports {
-    /// Activates a sealed (completely written) version. `force` overrides its objections (failed safety checks).
+    /// Activates a sealed (completely written) version. `force` overrides its failed safety checks.
     /// Idempotent.
     pub async fn activate(&self, name: &str, version: VersionId, force: bool) -> Result<Activation, Error> {
         let registry = self.wait_for_version(name, version).await?;
@@ -97,12 +97,12 @@ impl Imports {
                 return Err(Error::Outdated(version));
             }
             // The parent is still active, so the safety checks that failed at import time still apply.
-            let objections = content.report.objections.clone().unwrap_or_else(|| vec![Objection::Unchecked]);
-            if !force && !objections.is_empty() {
-                return Err(Error::Held { registry: registry.name, version, objections });
+            let failures = content.report.failures.clone().unwrap_or_else(|| vec![SafetyFailure::Unchecked]);
+            if !force && !failures.is_empty() {
+                return Err(Error::Held { registry: registry.name, version, failures });
             }
-            if !objections.is_empty() {
-                message = format!("{message}, forced: {}", format_objections(&objections));
+            if !failures.is_empty() {
+                message = format!("{message}, forced: {}", format_failures(&failures));
             }
         }
         let mut activation = self.switch_to(&registry, version, content, &message).await?;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_core::number::area::Area;
 use dnc_core::number::block::{Block, BlockId};
-use dnc_core::registry::{ChangeLimits, ContentSummary, Objection};
+use dnc_core::registry::{ChangeLimits, ContentSummary, SafetyFailure};
 use dnc_core::shard::command::DiffCounts;
 use dnc_files::Settled;
 use dnc_proto::v1;
@@ -184,11 +184,11 @@ impl AreaChange {
     }
 
     /// Returns the failed safety check, if the change violates the guard.
-    pub fn objection(&self) -> Option<Objection> {
+    pub fn failure(&self) -> Option<SafetyFailure> {
         let AreaChange { area, before, after, dropped, .. } = *self;
         Some(match self.violation? {
-            GuardViolation::Shrinkage => Objection::Drops { area, before, after, dropped },
-            GuardViolation::Growth => Objection::Grows { area, before, after },
+            GuardViolation::Shrinkage => SafetyFailure::Drops { area, before, after, dropped },
+            GuardViolation::Growth => SafetyFailure::Grows { area, before, after },
         })
     }
 }

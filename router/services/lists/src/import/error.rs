@@ -7,7 +7,7 @@ use dnc_cluster::WriteError;
 use dnc_core::base::failure::{Failure, FailureKind, InvalidField};
 use dnc_core::base::ids::{ShardId, VersionId};
 use dnc_core::catalog::CatalogRejection;
-use dnc_core::registry::{Objection, RegistryKind};
+use dnc_core::registry::{RegistryKind, SafetyFailure};
 use dnc_core::shard::command::ShardRejection;
 use dnc_diagnostic::{Diagnose, Diagnostic};
 use dnc_files::{AmbiguousChange, ListFileError};
@@ -15,8 +15,8 @@ use dnc_proto::v1;
 
 use super::messages;
 
-/// How many objections (failed safety checks) a message lists. The error details have all of them.
-const MAX_LISTED_OBJECTIONS: usize = 5;
+/// How many failed safety checks a message lists. The error details have all of them.
+const MAX_LISTED_FAILURES: usize = 5;
 
 /// Why an import failed. Nothing has changed, unless the message says otherwise.
 #[derive(Debug, thiserror::Error, Failure)]
@@ -61,8 +61,8 @@ pub enum Error {
     #[error(
         "version {version} of {registry} is held because it failed a safety check: {}; nothing was changed by this version. {}; \
          or, if the list is correct, force its activation",
-        format_objections(.objections),
-        format_remedies(.objections)
+        format_failures(.failures),
+        format_remedies(.failures)
     )]
     #[failure(kind = Precondition, code = "list_held", params(registry, version = version.0))]
     Held {
@@ -70,7 +70,7 @@ pub enum Error {
         /// The version that awaits review instead of being activated.
         version: VersionId,
         /// The safety checks that failed.
-        objections: Vec<Objection>,
+        failures: Vec<SafetyFailure>,
     },
     /// The version was never active, and its parent is no longer active.
     #[error("version {0} is based on a version that is no longer active; import the list again")]
@@ -230,12 +230,12 @@ impl Error {
             Error::List(ListFileError::FatalLine(line) | ListFileError::Truncated(line)) => {
                 vec![messages::bad_line(line)]
             }
-            Error::Held { registry, version, objections } => {
+            Error::Held { registry, version, failures } => {
                 return Some(v1::ImportFailure {
                     registry: registry.clone(),
                     held_version: version.0,
-                    stopped: objections.iter().filter_map(messages::guard_violation).collect(),
-                    objections: objections.iter().map(messages::objection).collect(),
+                    stopped: failures.iter().filter_map(messages::guard_violation).collect(),
+                    objections: failures.iter().map(messages::objection_to_proto).collect(),
                     ..v1::ImportFailure::default()
                 });
             }
@@ -266,20 +266,20 @@ fn format_chain(error: &ListFileError) -> String {
     text
 }
 
-/// Joins the first few objections into a sentence fragment.
-pub fn format_objections(objections: &[Objection]) -> String {
-    let shown: Vec<String> = objections.iter().take(MAX_LISTED_OBJECTIONS).map(Objection::to_string).collect();
-    let more = match objections.len().saturating_sub(MAX_LISTED_OBJECTIONS) {
+/// Joins the first few failures into a sentence fragment.
+pub fn format_failures(failures: &[SafetyFailure]) -> String {
+    let shown: Vec<String> = failures.iter().take(MAX_LISTED_FAILURES).map(SafetyFailure::to_string).collect();
+    let more = match failures.len().saturating_sub(MAX_LISTED_FAILURES) {
         0 => String::new(),
         more => format!("; and {more} more"),
     };
     format!("{}{more}", shown.join("; "))
 }
 
-/// Joins the distinct remedies for the objections, capitalized to start a sentence.
-fn format_remedies(objections: &[Objection]) -> String {
+/// Joins the distinct remedies for the failures, capitalized to start a sentence.
+fn format_remedies(failures: &[SafetyFailure]) -> String {
     let mut remedies: Vec<&str> = Vec::new();
-    for remedy in objections.iter().map(Objection::remedy) {
+    for remedy in failures.iter().map(SafetyFailure::remedy) {
         if !remedies.contains(&remedy) {
             remedies.push(remedy);
         }

@@ -51,7 +51,7 @@ pub fn forced_message(result: &v1::ImportResult) -> String {
     if !result.forced {
         return String::new();
     }
-    let messages: Vec<&str> = result.objections.iter().map(|objection| objection.message.as_str()).collect();
+    let messages: Vec<&str> = result.objections.iter().map(|failure| failure.message.as_str()).collect();
     format!("forced: {}", messages.join("; "))
 }
 

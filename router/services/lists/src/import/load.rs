@@ -13,7 +13,7 @@ use dnc_core::base::ids::VersionId;
 use dnc_core::base::release::LEVEL_5;
 use dnc_core::number::area::Area;
 use dnc_core::registry::{
-    Additions, ContentSummary, Coverage, ImportReport, Objection, Registry, RegistryKind, official_jurisdiction,
+    Additions, ContentSummary, Coverage, ImportReport, Registry, RegistryKind, SafetyFailure, official_jurisdiction,
 };
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::Settled;
@@ -80,7 +80,7 @@ struct Assessment {
     content: ContentSummary,
     changes: Vec<AreaChange>,
     /// The safety checks that failed.
-    objections: Vec<Objection>,
+    failures: Vec<SafetyFailure>,
     /// Covered areas that have no numbers.
     empty_areas: Vec<Area>,
 }
@@ -103,14 +103,14 @@ impl Imports {
             let before = registry.active_version().map(|(_, content)| content);
             self.compare_with_parent(&mut parsed, &request, &registry, registry.active.zip(before), is_sync).await?;
             let (delta, additions) = parsed.delta(before);
-            let Assessment { content, changes, objections, empty_areas } =
+            let Assessment { content, changes, failures, empty_areas } =
                 parsed.assess(&registry, &delta, before, None, request.force)?;
             let skipped_deletions = delta.skipped_deletions();
             let result = report::dry_run_result(
                 registry.name.clone(),
                 content.numbers,
                 &changes,
-                &objections,
+                &failures,
                 &parsed.lists,
                 &parsed.scope,
             );
@@ -142,7 +142,7 @@ impl Imports {
             staged.verify_count(assessment.content.numbers)?;
             Ok((assessment, staged))
         });
-        let (Assessment { mut content, changes, objections, empty_areas }, staged) = match assessed {
+        let (Assessment { mut content, changes, failures, empty_areas }, staged) = match assessed {
             Ok(assessed) => assessed,
             Err(error) => {
                 staging.abort(&self.cluster).await;
@@ -154,22 +154,22 @@ impl Imports {
         let kept_additions = additions.len() as u64;
         (content.checksum, content.additions) = (staged.checksum, additions.into());
         content.report = ImportReport {
-            forced: request.force && !objections.is_empty(),
-            objections: Some(objections.clone()),
+            forced: request.force && !failures.is_empty(),
+            failures: Some(failures.clone()),
             ..report::import_report(&parsed.lists, &delta, &staged.diff, elapsed_ms(started))
         };
         let mut stored = content.clone();
-        truncation::make_storable(&self.cluster, stored.report.objections.get_or_insert_default()).await;
+        truncation::make_storable(&self.cluster, stored.report.failures.get_or_insert_default()).await;
         staging.seal(&self.cluster, stored).await?;
         let name = registry.name.clone();
         let result = report::import_result(name, staging.version, &content, &changes, &parsed.lists, &parsed.scope);
         let receipt = if parsed.add { Default::default() } else { record::receipt(&parsed.lists, &content.coverage) };
-        if !objections.is_empty() && !request.force {
+        if !failures.is_empty() && !request.force {
             version::cancel_preload(&self.cluster, registry.id, staging.version).await;
             for error in record::write(&self.cluster, &registry, &result, &receipt, /* is_held */ true).boxed().await {
                 tracing::warn!(registry = registry.name, %error, "failed to record a held list");
             }
-            return Err(Error::Held { registry: registry.name, version: staging.version, objections });
+            return Err(Error::Held { registry: registry.name, version: staging.version, failures });
         }
         let revision = staging.activate(&self.cluster).await?;
         progress.set_done(1);
@@ -432,8 +432,8 @@ impl ParsedImport {
             changes: &changes,
             truncations: &truncations,
         };
-        let (objections, empty_areas) = (check.objections(), check.empty_areas());
-        let unconfirmed = check.unconfirmed_areas(&empty_areas, &objections, forced);
+        let (failures, empty_areas) = (check.failures(), check.empty_areas());
+        let unconfirmed = check.unconfirmed_areas(&empty_areas, &failures, forced);
         let imported = match delta {
             VersionDelta::Replace(_) => imported,
             VersionDelta::Edit(_) => self.timeline.advance_coverage(parent_coverage, imported),
@@ -447,16 +447,16 @@ impl ParsedImport {
             unconfirmed,
             report: ImportReport::default(),
         };
-        Ok(Assessment { content, changes, objections, empty_areas })
+        Ok(Assessment { content, changes, failures, empty_areas })
     }
 
     /// Returns the signs that a file was cut off. An addition does not claim to be complete, and a partner or wireless
     /// list may be for any part of an area code.
-    fn truncations(&self, kind: RegistryKind, before: &areas::AreaCounts) -> Vec<Objection> {
+    fn truncations(&self, kind: RegistryKind, before: &areas::AreaCounts) -> Vec<SafetyFailure> {
         if self.add {
             return Vec::new();
         }
-        let mut found: Vec<Objection> = truncation::at_row_limit(&self.lists).collect();
+        let mut found: Vec<SafetyFailure> = truncation::at_row_limit(&self.lists).collect();
         if let Entries::Full(blocks) = &self.lists.entries
             && (kind.is_official() || kind.is_line_type() || kind == RegistryKind::Litigation)
         {

@@ -1,6 +1,6 @@
 //! Converts invalid lines, failed safety checks and list previews to protobuf messages.
 
-use dnc_core::registry::Objection;
+use dnc_core::registry::SafetyFailure;
 use dnc_diagnostic::Diagnose;
 use dnc_files::{Action, BadLine, Entry, FilePreview};
 use dnc_proto::v1;
@@ -21,21 +21,21 @@ pub fn bad_line(invalid: &BadLine) -> v1::BadLine {
 }
 
 /// Converts a failed safety check, including its remedy.
-pub fn objection(objection: &Objection) -> v1::Objection {
+pub fn objection_to_proto(failure: &SafetyFailure) -> v1::Objection {
     v1::Objection {
-        kind: objection.as_str().into(),
-        areas: objection.areas().iter().map(ToString::to_string).collect(),
-        message: objection.to_string(),
-        remedy: objection.remedy().into(),
+        kind: failure.as_str().into(),
+        areas: failure.areas().iter().map(ToString::to_string).collect(),
+        message: failure.to_string(),
+        remedy: failure.remedy().into(),
     }
 }
 
 /// Returns the counts behind a violation of the shrink or growth limit (`stopped` in the API), or `None` for other
 /// objections.
-pub fn guard_violation(objection: &Objection) -> Option<v1::AreaChange> {
-    let (area, before, after, dropped) = match objection {
-        Objection::Drops { area, before, after, dropped } => (area, before, after, *dropped),
-        Objection::Grows { area, before, after } => (area, before, after, 0),
+pub fn guard_violation(failure: &SafetyFailure) -> Option<v1::AreaChange> {
+    let (area, before, after, dropped) = match failure {
+        SafetyFailure::Drops { area, before, after, dropped } => (area, before, after, *dropped),
+        SafetyFailure::Grows { area, before, after } => (area, before, after, 0),
         _ => return None,
     };
     let area = area.map_or_else(String::new, |area| area.to_string());

@@ -73,7 +73,7 @@ pub use self::error::Error;
 use self::history::Job;
 use self::load::SpooledImport;
 pub use self::lost::is_list_lost;
-pub use self::messages::objection as objection_to_proto;
+pub use self::messages::objection_to_proto;
 pub use self::options::{ImportOptions, MAX_CHUNK_BYTES};
 pub use self::progress::Progress;
 use self::request::ImportSpec;

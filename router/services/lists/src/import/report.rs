@@ -2,7 +2,7 @@
 //! invalid lines.
 
 use dnc_core::base::ids::VersionId;
-use dnc_core::registry::{ContentSummary, ImportReport, Objection};
+use dnc_core::registry::{ContentSummary, ImportReport, SafetyFailure};
 use dnc_files::ListKind;
 use dnc_proto::v1;
 
@@ -53,7 +53,7 @@ pub fn import_result(
         unchanged: content.report.unchanged,
         numbers: content.numbers,
         forced: content.report.forced,
-        ..base_result(registry, changes, content.report.objections.as_deref().unwrap_or_default(), lists, scope)
+        ..base_result(registry, changes, content.report.failures.as_deref().unwrap_or_default(), lists, scope)
     }
 }
 
@@ -63,7 +63,7 @@ pub fn dry_run_result(
     registry: String,
     numbers: u64,
     changes: &[AreaChange],
-    objections: &[Objection],
+    failures: &[SafetyFailure],
     lists: &ParsedLists,
     scope: &ImportScope,
 ) -> v1::ImportResult {
@@ -71,14 +71,14 @@ pub fn dry_run_result(
         dry_run: true,
         numbers,
         previews: lists.previews.clone(),
-        ..base_result(registry, changes, objections, lists, scope)
+        ..base_result(registry, changes, failures, lists, scope)
     }
 }
 
 fn base_result(
     registry: String,
     changes: &[AreaChange],
-    objections: &[Objection],
+    failures: &[SafetyFailure],
     lists: &ParsedLists,
     scope: &ImportScope,
 ) -> v1::ImportResult {
@@ -95,7 +95,7 @@ fn base_result(
             ListKind::Changes => "changes".into(),
         },
         areas: changes.iter().map(AreaChange::to_proto).collect(),
-        objections: objections.iter().map(messages::objection).collect(),
+        objections: failures.iter().map(messages::objection_to_proto).collect(),
         ..v1::ImportResult::default()
     }
 }

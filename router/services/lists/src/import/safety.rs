@@ -1,21 +1,21 @@
-//! The safety checks that decide whether a new list version may replace the active one. An objection is a failed check.
+//! The safety checks that decide whether a new list version may replace the active one.
 //! No I/O.
 //!
-//! Imports, syncs and dry runs all use this module, and nothing else makes that decision. Objections are stored with
+//! Imports, syncs and dry runs all use this module, and nothing else makes that decision. Failures are stored with
 //! the version, so activating it later also requires `force`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_core::number::area::Area;
 use dnc_core::number::jurisdiction::Jurisdiction;
-use dnc_core::registry::{ContentSummary, Coverage, Objection, RegistryKind, SourceFile};
+use dnc_core::registry::{ContentSummary, Coverage, RegistryKind, SafetyFailure, SourceFile};
 use jiff::civil::Date;
 
 use super::areas::{AreaChange, AreaCounts};
 use super::delta::VersionDelta;
 use super::timeline::Timeline;
 
-/// How many objections are stored. Any one is enough to hold the version for review.
+/// How many failures are stored. Any one is enough to hold the version for review.
 const MAX_OBJECTIONS: usize = 100;
 
 /// The percentage of area codes that may be empty in a nationwide list.
@@ -40,35 +40,35 @@ pub struct SafetyCheck<'a> {
     /// The size change of each area, with any violation of the shrink and growth limits.
     pub changes: &'a [AreaChange],
     /// The signs that a file was cut off.
-    pub truncations: &'a [Objection],
+    pub truncations: &'a [SafetyFailure],
 }
 
 // === impl SafetyCheck ===
 
 impl SafetyCheck<'_> {
     /// Runs all safety checks and returns those that failed.
-    pub fn objections(&self) -> Vec<Objection> {
+    pub fn failures(&self) -> Vec<SafetyFailure> {
         let before = self.before.map(|content| &content.coverage);
-        let mut objections = match self.delta {
+        let mut failures = match self.delta {
             VersionDelta::Replace(_) => self.check_list_dates(),
             VersionDelta::Edit(_) => self.timeline.gaps(before),
         };
-        let changes = self.changes.iter().filter_map(AreaChange::objection);
-        let changes: Vec<Objection> = self.truncations.iter().cloned().chain(changes).collect();
+        let changes = self.changes.iter().filter_map(AreaChange::failure);
+        let changes: Vec<SafetyFailure> = self.truncations.iter().cloned().chain(changes).collect();
         let empty_areas = self.empty_areas();
         // Forcing an import also confirms its empty areas, so an operator who has to force it must be shown them.
-        let needs_force = !objections.is_empty() || !changes.is_empty();
+        let needs_force = !failures.is_empty() || !changes.is_empty();
         if !empty_areas.is_empty() && (needs_force || empty_areas.len() > self.max_empty_areas(&empty_areas)) {
-            objections.push(Objection::Empty { areas: empty_areas });
+            failures.push(SafetyFailure::Empty { areas: empty_areas });
         }
-        objections.extend(changes);
-        objections.truncate(MAX_OBJECTIONS);
-        objections
+        failures.extend(changes);
+        failures.truncate(MAX_OBJECTIONS);
+        failures
     }
 
     /// Finds the areas where the active data is newer than the list. Changes applied from the list's own date count as
     /// newer, because they may be.
-    fn check_list_dates(&self) -> Vec<Objection> {
+    fn check_list_dates(&self) -> Vec<SafetyFailure> {
         let mut older: BTreeMap<(Date, Date), Vec<Area>> = BTreeMap::new();
         for (area, list, active) in pair_sources(self.imported, self.before.map(|content| &content.coverage)) {
             let last_change_date =
@@ -81,7 +81,7 @@ impl SafetyCheck<'_> {
         }
         older
             .into_iter()
-            .map(|((list_date, current_through), areas)| Objection::Older { areas, list_date, current_through })
+            .map(|((list_date, current_through), areas)| SafetyFailure::Older { areas, list_date, current_through })
             .collect()
     }
 
@@ -93,8 +93,8 @@ impl SafetyCheck<'_> {
         }
         let no_counts = AreaCounts::new();
         let before = self.before.map_or(&no_counts, |content| &content.by_area);
-        // Release 0.1 did not require confirmation. Its reports have no `objections`.
-        let confirmed = self.before.filter(|content| content.report.objections.is_some());
+        // Release 0.1 did not require confirmation. Its reports have no `failures`.
+        let confirmed = self.before.filter(|content| content.report.failures.is_some());
         let covered = |area: &Area| confirmed.is_some_and(|content| content.source(*area).is_some());
         let is_empty = |counts: &AreaCounts, area: &Area| counts.get(area).is_none_or(|count| *count == 0);
         let is_newly_empty = |area: &Area| is_empty(self.after, area) && !(covered(area) && is_empty(before, area));
@@ -107,13 +107,13 @@ impl SafetyCheck<'_> {
     }
 
     /// Returns the empty areas that no operator has confirmed, which the version must not count as covered. An operator
-    /// confirms them by forcing the import, or by activating a version despite an `Empty` objection.
-    pub fn unconfirmed_areas(&self, empty_areas: &[Area], objections: &[Objection], forced: bool) -> BTreeSet<Area> {
-        let has_empty_objection = objections.iter().any(|objection| matches!(objection, Objection::Empty { .. }));
+    /// confirms them by forcing the import, or by activating a version despite an `Empty` failure.
+    pub fn unconfirmed_areas(&self, empty_areas: &[Area], failures: &[SafetyFailure], forced: bool) -> BTreeSet<Area> {
+        let has_empty_objection = failures.iter().any(|failure| matches!(failure, SafetyFailure::Empty { .. }));
         match (self.delta, self.before) {
             // The parent is from release 0.1, which did not require confirmation.
             (VersionDelta::Edit(_), Some(before))
-                if before.report.objections.is_none() && !self.kind.accepts_additions() =>
+                if before.report.failures.is_none() && !self.kind.accepts_additions() =>
             {
                 self.empty_jurisdiction_areas(&before.coverage)
             }
@@ -210,7 +210,7 @@ mod tests {
             changes: &[],
             truncations: &[],
         };
-        check.objections().iter().map(Objection::as_str).collect()
+        check.failures().iter().map(SafetyFailure::as_str).collect()
     }
 
     #[test]
@@ -243,7 +243,7 @@ mod tests {
         }
         // An empty area stays confirmed, unless the parent is from release 0.1, which did not require confirmation.
         let legacy = content(areas_scope(&["201", "202"]).coverage(&AreaCounts::new()), counts(&areas));
-        let report = ImportReport { objections: Some(Vec::new()), ..ImportReport::default() };
+        let report = ImportReport { failures: Some(Vec::new()), ..ImportReport::default() };
         let before = ContentSummary { report, ..legacy.clone() };
         assert_eq!(failed_checks(RegistryKind::Federal, "2026-11-20", &areas, Some(&before)), [""; 0]);
         assert_eq!(failed_checks(RegistryKind::Federal, "2026-11-20", &areas, Some(&legacy)), ["empty"]);
@@ -269,14 +269,14 @@ mod tests {
                 truncations: &[],
             };
             let empty_areas = check.empty_areas();
-            let objections = check.objections();
+            let failures = check.failures();
             let unconfirmed_counts =
-                [false, true].map(|forced| check.unconfirmed_areas(&empty_areas, &objections, forced).len());
-            (empty_areas.len(), objections.len(), unconfirmed_counts)
+                [false, true].map(|forced| check.unconfirmed_areas(&empty_areas, &failures, forced).len());
+            (empty_areas.len(), failures.len(), unconfirmed_counts)
         };
         // A few empty areas stay uncovered until an operator confirms them with `force`.
         assert_eq!((evaluate(0), evaluate(9)), ((0, 0, [0, 0]), (9, 0, [9, 0])));
-        // Many empty areas are an objection, and activating the list anyway confirms them.
+        // Many empty areas are a failure, and activating the list anyway confirms them.
         assert_eq!(evaluate(20), (20, 1, [0, 0]));
         assert_eq!(evaluate(all.len() - 1).1, 1, "a single-area list must not pass as nationwide");
     }
@@ -290,7 +290,7 @@ mod tests {
         let mut after: AreaCounts = jurisdiction.areas().map(|area| (area, 5)).collect();
         after.insert(empty_area, 1);
         let imported = scope.coverage(&after);
-        let checked_report = ImportReport { objections: Some(Vec::new()), ..ImportReport::default() };
+        let checked_report = ImportReport { failures: Some(Vec::new()), ..ImportReport::default() };
         let unconfirmed_after = |report, unconfirmed: &[Area], area_count| {
             let unconfirmed = unconfirmed.iter().copied().collect();
             let before = ContentSummary { unconfirmed, report, ..content(imported.clone(), AreaCounts::new()) };
@@ -307,7 +307,7 @@ mod tests {
                 changes: &[],
                 truncations: &[],
             };
-            check.unconfirmed_areas(&check.empty_areas(), &check.objections(), false).into_iter().collect::<Vec<_>>()
+            check.unconfirmed_areas(&check.empty_areas(), &check.failures(), false).into_iter().collect::<Vec<_>>()
         };
         assert_eq!(unconfirmed_after(checked_report.clone(), &[empty_area], 1), [empty_area]);
         assert_eq!(unconfirmed_after(checked_report, &[], 0), []);

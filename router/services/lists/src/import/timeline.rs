@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_core::number::area::Area;
-use dnc_core::registry::{Coverage, ListTime, Objection, SourceFile};
+use dnc_core::registry::{Coverage, ListTime, SafetyFailure, SourceFile};
 use dnc_files::ListKind;
 use jiff::civil::{Date, DateTime};
 
@@ -88,7 +88,7 @@ impl Timeline {
     }
 
     /// Returns a failed safety check for each gap in which a change list may be missing.
-    pub fn gaps(&self, before: Option<&Coverage>) -> Vec<Objection> {
+    pub fn gaps(&self, before: Option<&Coverage>) -> Vec<SafetyFailure> {
         let mut gaps: BTreeMap<(Date, Date), Vec<Area>> = BTreeMap::new();
         for (area, spans) in &self.spans {
             let Some(source) = active_source(before, *area) else { continue };
@@ -105,7 +105,7 @@ impl Timeline {
             }
         }
         gaps.into_iter()
-            .map(|((current_through, first_change), areas)| Objection::Gap { areas, current_through, first_change })
+            .map(|((current_through, first_change), areas)| SafetyFailure::Gap { areas, current_through, first_change })
             .collect()
     }
 
@@ -189,7 +189,7 @@ mod tests {
     fn skipped_day_is_a_gap_in_covered_areas() {
         let before = full_list_coverage(&["201", "818"]);
         assert_eq!(timeline_for(&["201"], 10).gaps(Some(&before)), []);
-        let gap = |areas: &[&str], first| Objection::Gap {
+        let gap = |areas: &[&str], first| SafetyFailure::Gap {
             areas: areas.iter().map(|text| area(text)).collect(),
             current_through: date(2026, 11, 9),
             first_change: date(2026, 11, first),
@@ -209,7 +209,7 @@ mod tests {
             Timeline::new(&areas_scope(&["201"]), &all_lists)
         };
         assert_eq!(lists(&[12, 10, 11]).gaps(Some(&before)), []);
-        let gap = Objection::Gap {
+        let gap = SafetyFailure::Gap {
             areas: vec![area("201")],
             current_through: date(2026, 11, 10),
             first_change: date(2026, 11, 12),

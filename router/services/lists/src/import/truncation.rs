@@ -12,7 +12,7 @@ use dnc_core::base::ids::{RegistryId, ShardId, VersionId};
 use dnc_core::base::release::LEVEL_6;
 use dnc_core::number::area::Area;
 use dnc_core::number::block::{Block, BlockId};
-use dnc_core::registry::Objection;
+use dnc_core::registry::SafetyFailure;
 use dnc_core::shard::query::ShardQuery;
 use dnc_diagnostic::{Diagnostic, reason};
 
@@ -49,20 +49,20 @@ const FINAL_EXCHANGE: u64 = 950;
 /// A list ends early if exchanges that were picked at random would end as early with less than this probability.
 const MAX_CHANCE: f64 = 1e-9;
 
-/// Returns an objection for each file or sheet that ends at a spreadsheet's row limit.
-pub fn at_row_limit(lists: &ParsedLists) -> impl Iterator<Item = Objection> {
+/// Returns a failure for each file or sheet that ends at a spreadsheet's row limit.
+pub fn at_row_limit(lists: &ParsedLists) -> impl Iterator<Item = SafetyFailure> {
     lists.files.iter().flat_map(|file| &file.lists).filter_map(|list| {
         // The count of numbers finds a file that got a header, blank lines or another format after it was cut.
         let is_reached = |limit: &u64| {
             [list.lines, list.numbers].iter().any(|rows| (limit - MAX_DELETED_ROWS..=*limit).contains(rows))
         };
-        Some(Objection::RowLimit { limit: ROW_LIMITS.into_iter().find(is_reached)?, file: list.name.clone() })
+        Some(SafetyFailure::RowLimit { limit: ROW_LIMITS.into_iter().find(is_reached)?, file: list.name.clone() })
     })
 }
 
-/// Returns an objection if an area code's first list stops far short of the last exchange. A list that more than
+/// Returns a failure if an area code's first list stops far short of the last exchange. A list that more than
 /// doubles counts as a first one, because the previous list may have been a sample.
-pub fn first_lists_ending_early(blocks: &[(BlockId, Block)], before: &AreaCounts) -> Option<Objection> {
+pub fn first_lists_ending_early(blocks: &[(BlockId, Block)], before: &AreaCounts) -> Option<SafetyFailure> {
     let ends: Vec<AreaEnd> = area_ends(blocks).collect();
     let (total, last_area) = (ends.iter().map(|end| end.numbers).sum::<u64>(), ends.last()?.area);
     // A file of several area codes may have been cut just after the start of one.
@@ -71,15 +71,16 @@ pub fn first_lists_ending_early(blocks: &[(BlockId, Block)], before: &AreaCounts
     let is_first = |end: &&AreaEnd| before.get(&end.area).is_none_or(|count| count * 2 < end.numbers);
     let areas: Vec<Area> =
         ends.iter().filter(is_large).filter(is_first).filter(|end| end.is_far_short()).map(|end| end.area).collect();
-    (!areas.is_empty()).then_some(Objection::EndsEarly { areas })
+    (!areas.is_empty()).then_some(SafetyFailure::EndsEarly { areas })
 }
 
-/// Below feature level 6, replaces the objections that older releases cannot read with one that still holds the version.
-pub async fn make_storable(cluster: &SharedCluster, objections: &mut Vec<Objection>) {
-    let is_new = |objection: &Objection| matches!(objection, Objection::RowLimit { .. } | Objection::EndsEarly { .. });
-    if objections.iter().any(is_new) && !cluster.wait_for_level(LEVEL_6).await {
-        objections.retain(|objection| !is_new(objection));
-        objections.push(Objection::Unchecked);
+/// Below feature level 6, replaces the failures that older releases cannot read with one that still holds the version.
+pub async fn make_storable(cluster: &SharedCluster, failures: &mut Vec<SafetyFailure>) {
+    let is_new =
+        |failure: &SafetyFailure| matches!(failure, SafetyFailure::RowLimit { .. } | SafetyFailure::EndsEarly { .. });
+    if failures.iter().any(is_new) && !cluster.wait_for_level(LEVEL_6).await {
+        failures.retain(|failure| !is_new(failure));
+        failures.push(SafetyFailure::Unchecked);
     }
 }
 

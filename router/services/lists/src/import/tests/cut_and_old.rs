@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use dnc_core::registry::Objection;
+use dnc_core::registry::SafetyFailure;
 use jiff::ToSpan;
 
 use super::*;
@@ -36,15 +36,15 @@ async fn loaded_date(fake: &FakeCluster, header: v1::ImportHeader, text: &str) -
     load(fake, header, text).await.expect("imported").files.remove(0).list_date
 }
 
-fn held<T: std::fmt::Debug>(result: Result<T, Error>) -> (VersionId, Vec<Objection>) {
+fn held<T: std::fmt::Debug>(result: Result<T, Error>) -> (VersionId, Vec<SafetyFailure>) {
     match result {
-        Err(Error::Held { version, objections, .. }) => (version, objections),
+        Err(Error::Held { version, failures, .. }) => (version, failures),
         other => panic!("expected a held version: {other:?}"),
     }
 }
 
-fn ends_early(area: u16) -> [Objection; 1] {
-    [Objection::EndsEarly { areas: vec![area.to_string().parse().expect("valid area code")] }]
+fn ends_early(area: u16) -> [SafetyFailure; 1] {
+    [SafetyFailure::EndsEarly { areas: vec![area.to_string().parse().expect("valid area code")] }]
 }
 
 #[tokio::test]
@@ -52,9 +52,9 @@ async fn list_that_ends_at_the_row_limit_is_held_until_it_is_confirmed() {
     for top in ["", "phone\n", "Do Not Call List\n\nphone\n"] {
         let fake = FakeCluster::at_latest_level();
         let cut: String = (top.to_owned() + &list(201, 200..1_000, 83)).split_inclusive('\n').take(65_536).collect();
-        let (version, objections) = held(load(&fake, covering(&[201], 1), &cut).await);
-        assert_eq!(objections, [Objection::RowLimit { file: "list.csv".into(), limit: 65_536 }]);
-        assert_eq!(held(imports(&fake).activate("federal", version, false).await).1, objections);
+        let (version, failures) = held(load(&fake, covering(&[201], 1), &cut).await);
+        assert_eq!(failures, [SafetyFailure::RowLimit { file: "list.csv".into(), limit: 65_536 }]);
+        assert_eq!(held(imports(&fake).activate("federal", version, false).await).1, failures);
         imports(&fake).activate("federal", version, true).await.expect("confirmed");
     }
 }
@@ -91,9 +91,9 @@ async fn sample_lists_are_not_held() {
 #[tokio::test]
 async fn cut_list_is_held_during_an_upgrade_in_a_form_that_older_releases_read() {
     let fake = FakeCluster::bootstrapped();
-    let (version, objections) = held(load(&fake, covering(&[201], 1), &list(201, 200..700, 2)).await);
-    assert_eq!(objections, ends_early(201));
-    assert_eq!(held(imports(&fake).activate("federal", version, false).await).1, [Objection::Unchecked]);
+    let (version, failures) = held(load(&fake, covering(&[201], 1), &list(201, 200..700, 2)).await);
+    assert_eq!(failures, ends_early(201));
+    assert_eq!(held(imports(&fake).activate("federal", version, false).await).1, [SafetyFailure::Unchecked]);
 }
 
 #[tokio::test]
@@ -117,8 +117,8 @@ async fn one_changed_number_renews_a_whole_file_and_its_resaved_predecessor_is_h
     load(&fake, covering(&[201, 818], 20), &old).await.expect("imported");
     let new = old.replace("8185550007", "8185550070");
     assert_eq!(loaded_date(&fake, covering(&[201, 818], 9), &new).await, days_ago(9));
-    let (_, objections) = held(load(&fake, covering(&[201, 818], 1), &resaved(&old)).await);
-    assert!(matches!(objections[..], [Objection::Older { .. }]), "{objections:?}");
+    let (_, failures) = held(load(&fake, covering(&[201, 818], 1), &resaved(&old)).await);
+    assert!(matches!(failures[..], [SafetyFailure::Older { .. }]), "{failures:?}");
 }
 
 #[tokio::test]
@@ -155,8 +155,8 @@ async fn resaved_list_is_held_after_its_version_was_deleted() {
         let registry = || fake.snapshot().catalog.registry_named("federal").expect("created").clone();
         crate::import::prune::prune(&fake.shared(), registry().id).await.expect("pruned");
         assert!(!registry().versions.contains_key(&version));
-        let (_, objections) = held(load(&fake, covering(&[201], 1), &resaved(&old)).await);
-        assert!(matches!(objections[..], [Objection::Older { .. }]), "{objections:?}");
+        let (_, failures) = held(load(&fake, covering(&[201], 1), &resaved(&old)).await);
+        assert!(matches!(failures[..], [SafetyFailure::Older { .. }]), "{failures:?}");
     }
 }
 

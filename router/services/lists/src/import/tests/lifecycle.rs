@@ -4,7 +4,7 @@
 //! In results, `objections` are the failed checks, `stopped` marks area codes over the shrink or growth limit, and
 //! `passed_over` counts skipped deletions. The last argument of `activate` is `force`.
 
-use dnc_core::registry::{Coverage, Objection, Registry, SyncOutcome};
+use dnc_core::registry::{Coverage, Registry, SafetyFailure, SyncOutcome};
 use prost::bytes::Bytes;
 
 use super::*;
@@ -77,8 +77,8 @@ async fn change_list_after_a_gap_is_held() {
     let header_for = |day: &str| v1::ImportHeader { list_date: day.into(), ..header.clone() };
     let error =
         run(&fake, header_for("2026-11-12"), &[("c.txt", &list("2026-11-12"))]).await.expect_err("2 days are missing");
-    let Error::Held { version, objections, .. } = &error else { panic!("expected a held version: {error}") };
-    assert!(matches!(objections[..], [Objection::Gap { .. }]), "{error}");
+    let Error::Held { version, failures, .. } = &error else { panic!("expected a held version: {error}") };
+    assert!(matches!(failures[..], [SafetyFailure::Gap { .. }]), "{error}");
     let details = error.details().expect("details");
     assert_eq!((details.objections[0].kind.as_str(), details.objections[0].areas[0].as_str()), ("gap", "201"));
     assert_eq!(numbers(&fake, "federal").len(), 3);

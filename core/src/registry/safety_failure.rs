@@ -1,4 +1,4 @@
-//! Objections: failed safety checks that keep an imported list from becoming active until an operator forces it.
+//! Failed safety checks, which keep an imported list from becoming active until an operator forces it.
 
 use std::fmt;
 
@@ -13,7 +13,7 @@ const MAX_AREAS_SHOWN: usize = 10;
 /// A reason why an import must not replace the active version unless it is forced. If no area is given, it applies to
 /// the whole registry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Objection {
+pub enum SafetyFailure {
     /// The imported list is older than the active version.
     Older {
         areas: Vec<Area>,
@@ -65,82 +65,82 @@ pub enum Objection {
     EndsEarly { areas: Vec<Area> },
 }
 
-// === impl Objection ===
+// === impl SafetyFailure ===
 
-impl Objection {
+impl SafetyFailure {
     /// Returns the name used in the API. Released clients accept no other names.
     pub fn as_str(&self) -> &'static str {
         match self {
-            Objection::Older { .. } => "older",
-            Objection::Gap { .. } => "gap",
-            Objection::Drops { .. } | Objection::RowLimit { .. } | Objection::EndsEarly { .. } => "drops",
-            Objection::Grows { .. } => "grows",
-            Objection::Empty { .. } => "empty",
-            Objection::Unchecked => "unjudged",
+            SafetyFailure::Older { .. } => "older",
+            SafetyFailure::Gap { .. } => "gap",
+            SafetyFailure::Drops { .. } | SafetyFailure::RowLimit { .. } | SafetyFailure::EndsEarly { .. } => "drops",
+            SafetyFailure::Grows { .. } => "grows",
+            SafetyFailure::Empty { .. } => "empty",
+            SafetyFailure::Unchecked => "unjudged",
         }
     }
 
     /// Returns the affected areas. Empty means the whole registry.
     pub fn areas(&self) -> &[Area] {
         match self {
-            Objection::Older { areas, .. }
-            | Objection::Gap { areas, .. }
-            | Objection::Empty { areas }
-            | Objection::EndsEarly { areas } => areas,
-            Objection::Drops { area, .. } | Objection::Grows { area, .. } => area.as_slice(),
-            Objection::Unchecked | Objection::RowLimit { .. } => &[],
+            SafetyFailure::Older { areas, .. }
+            | SafetyFailure::Gap { areas, .. }
+            | SafetyFailure::Empty { areas }
+            | SafetyFailure::EndsEarly { areas } => areas,
+            SafetyFailure::Drops { area, .. } | SafetyFailure::Grows { area, .. } => area.as_slice(),
+            SafetyFailure::Unchecked | SafetyFailure::RowLimit { .. } => &[],
         }
     }
 
     /// Suggests a fix other than forcing the import.
     pub fn remedy(&self) -> &'static str {
         match self {
-            Objection::Older { .. } => "load the newest list",
-            Objection::Gap { .. } => "load the missing change lists and then these again, or load the full list",
-            Objection::Drops { .. } => {
+            SafetyFailure::Older { .. } => "load the newest list",
+            SafetyFailure::Gap { .. } => "load the missing change lists and then these again, or load the full list",
+            SafetyFailure::Drops { .. } => {
                 "confirm that the list is complete and is for this registry; a partner, litigation or wireless \
                  list can also be added to instead of replaced"
             }
-            Objection::Grows { .. } => "confirm that the list is for this registry",
-            Objection::Empty { .. } => "cover only the area codes that the list is for",
-            Objection::Unchecked => "load the list again",
-            Objection::RowLimit { .. } => "load the publisher's original file, without saving it in a spreadsheet",
-            Objection::EndsEarly { .. } => "download the file again and compare its size",
+            SafetyFailure::Grows { .. } => "confirm that the list is for this registry",
+            SafetyFailure::Empty { .. } => "cover only the area codes that the list is for",
+            SafetyFailure::Unchecked => "load the list again",
+            SafetyFailure::RowLimit { .. } => "load the publisher's original file, without saving it in a spreadsheet",
+            SafetyFailure::EndsEarly { .. } => "download the file again and compare its size",
         }
     }
 }
 
-impl fmt::Display for Objection {
+impl fmt::Display for SafetyFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let scope = DisplayAreas(self.areas());
         match self {
-            Objection::Older { list_date, current_through, .. } => {
+            SafetyFailure::Older { list_date, current_through, .. } => {
                 write!(
                     f,
                     "{scope}: the list is dated {list_date}, but the active version has data through {current_through}"
                 )
             }
-            Objection::Gap { current_through, first_change, .. } => write!(
+            SafetyFailure::Gap { current_through, first_change, .. } => write!(
                 f,
                 "{scope}: a change list may be missing, because the active version has data through {current_through} and \
                  these changes start on {first_change}"
             ),
-            Objection::Drops { before, dropped, .. } => write!(f, "{scope}: removes {dropped} of {before} numbers"),
-            Objection::Grows { before, after, .. } => write!(f, "{scope}: grows from {before} to {after} numbers"),
-            Objection::Empty { .. } => {
+            SafetyFailure::Drops { before, dropped, .. } => write!(f, "{scope}: removes {dropped} of {before} numbers"),
+            SafetyFailure::Grows { before, after, .. } => write!(f, "{scope}: grows from {before} to {after} numbers"),
+            SafetyFailure::Empty { .. } => {
                 write!(f, "{scope}: the list has no numbers there, so every number would be CLEAR")
             }
-            Objection::RowLimit { file, limit } => write!(
+            SafetyFailure::RowLimit { file, limit } => write!(
                 f,
                 "the file {file} looks cut off, because it ends at Excel's limit of {limit} rows; any later numbers \
                  would not be blocked"
             ),
-            Objection::EndsEarly { .. } => write!(
+            SafetyFailure::EndsEarly { .. } => write!(
                 f,
                 "{scope}: the list looks cut off, because it stops far short of exchange 999; any later numbers would \
                  not be blocked"
             ),
-            Objection::Unchecked => {
+            SafetyFailure::Unchecked => {
                 f.write_str("the version was loaded by an older release without the current safety checks")
             }
         }
@@ -177,11 +177,12 @@ mod tests {
     fn message_names_areas_and_reason() {
         let areas: Vec<Area> = (201..213).map(|code| Area::nanp(code).expect("an area code")).collect();
         let (list_date, current_through) = (date(2026, 11, 1), date(2026, 11, 9));
-        let older = |areas: &[Area]| Objection::Older { areas: areas.to_vec(), list_date, current_through }.to_string();
+        let older =
+            |areas: &[Area]| SafetyFailure::Older { areas: areas.to_vec(), list_date, current_through }.to_string();
         assert!(older(&areas[..1]).starts_with("area code 201: the list is dated 2026-11-01"));
         assert!(older(&areas).starts_with("area codes 201, 202") && older(&areas).contains("210 and 2 more"));
         assert!(older(&[]).starts_with("the whole registry"));
-        let drops = Objection::Drops { area: None, before: 20, after: 20, dropped: 19 };
+        let drops = SafetyFailure::Drops { area: None, before: 20, after: 20, dropped: 19 };
         assert_eq!(drops.to_string(), "the whole registry: removes 19 of 20 numbers");
     }
 }
