@@ -45,7 +45,8 @@ async fn key_is_bound_to_one_body_unless_the_request_is_rejected() {
     for (path, status, first, others) in [
         // The other number belongs to a different shard.
         ("internal", 201, entry("2015550100", "r"), [entry("2125550100", "r"), entry("2015550100", "s")]),
-        ("exemptions", 201, purchase("2015550100", "1"), [purchase("2125550100", "1"), purchase("2015550100", "2")]),
+        // This number has no opt-out, which would reject an earlier purchase.
+        ("exemptions", 201, purchase("2015550109", "1"), [purchase("2125550100", "1"), purchase("2015550109", "2")]),
         ("suppression/rules", 201, rule("201555", "a"), [rule("212555", "a"), rule("201555", "b")]),
         ("suppression/bulk", 200, bulk(&["2015550101"]), [bulk(&["2125550101"]), bulk(&["2015550101", "2015550102"])]),
     ] {
