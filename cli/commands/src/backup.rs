@@ -257,11 +257,10 @@ async fn reinstate(client_args: &ClientArgs) -> Result<()> {
 
 async fn confirm_key(client_args: &ClientArgs) -> Result<()> {
     call_and_print(client_args, "failed to confirm the key", Client::confirm_backup_key, |result| {
-        let key = sanitize(&result.key);
-        if key.is_empty() {
+        if result.key.is_empty() {
             return output::line("recorded that backups are not encrypted");
         }
-        output::line(format_args!("recorded that backup key {key} is saved"))
+        output::line(format_args!("recorded that backup key {} is saved", sanitize(&result.key)))
     })
     .await
 }
