@@ -51,7 +51,7 @@ pub use dnc_proto::{ClusterId, ParseClusterIdError};
 pub use encoding::codec::CodecError;
 pub use encoding::messages::MissingField;
 pub use error::{GroupError, HostError, MachineError, ReadError, StoreError, WriteError};
-pub use group::lease::{ClockReading, LeadershipClaim, Lease};
+pub use group::lease::{ClockReading, Leadership, Lease};
 pub use group::membership::MembershipChange;
 pub use group::recover::RecoverError;
 pub use group::{Group, GroupStatus, GroupSummary};

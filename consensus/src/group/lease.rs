@@ -59,7 +59,7 @@ pub struct Lease {
 
 /// A replica's own view of its leadership, which the lease validates.
 #[derive(Debug, Clone, Copy)]
-pub struct LeadershipClaim<'a> {
+pub struct Leadership<'a> {
     /// The replica's node ID.
     pub node: NodeId,
     /// The term in which the replica is the leader, or `None` if it is not.
@@ -104,12 +104,17 @@ impl Lease {
     }
 
     /// Whether a local read that starts after `now` is certain to see every write acknowledged before `now`.
-    pub fn is_valid(&self, claim: &LeadershipClaim<'_>, now: ClockReading) -> bool {
-        let (Some(term), Some(boottime)) = (claim.leader_term, now.boottime) else { return false };
-        claim.applied_term == Some(term)
-            && !claim.voters.is_empty()
+    pub fn is_valid(&self, leadership: &Leadership<'_>, now: ClockReading) -> bool {
+        let (Some(term), Some(boottime)) = (leadership.leader_term, now.boottime) else { return false };
+        leadership.applied_term == Some(term)
+            && !leadership.voters.is_empty()
             && self.is_enabled(term)
-            && self.has_majorities(claim, term, now.monotonic, self.refresh_last_resume_ns(now.monotonic, boottime))
+            && self.has_majorities(
+                leadership,
+                term,
+                now.monotonic,
+                self.refresh_last_resume_ns(now.monotonic, boottime),
+            )
     }
 
     /// Records that `node` accepted a heartbeat that this leader sent at `sent` in `term`.
@@ -139,18 +144,18 @@ impl Lease {
 
     /// Whether every voter set contains this replica and has a majority with recent acknowledgments. `dnc_planted`
     /// injects deliberate bugs in chaos test builds only.
-    fn has_majorities(&self, claim: &LeadershipClaim<'_>, term: u64, now: Instant, last_resume_ns: u64) -> bool {
+    fn has_majorities(&self, leadership: &Leadership<'_>, term: u64, now: Instant, last_resume_ns: u64) -> bool {
         let acked = self.acked.lock();
         let is_current = |heartbeat: &&Heartbeat| {
             let is_fresh = now < heartbeat.sent + self.duration || dnc_planted::is_bug_enabled(Bug::LeaseNeverExpires);
             let sent = nanoseconds(heartbeat.sent.saturating_duration_since(self.created_at));
             heartbeat.term == term && is_fresh && sent > last_resume_ns
         };
-        let grants_lease = |node: &&NodeId| **node == claim.node || acked.get(node).filter(is_current).is_some();
+        let grants_lease = |node: &&NodeId| **node == leadership.node || acked.get(node).filter(is_current).is_some();
         let is_majority = |voters: &BTreeSet<NodeId>| {
-            voters.contains(&claim.node) && voters.iter().filter(grants_lease).count() * 2 > voters.len()
+            voters.contains(&leadership.node) && voters.iter().filter(grants_lease).count() * 2 > voters.len()
         };
-        claim.voters.iter().all(is_majority)
+        leadership.voters.iter().all(is_majority)
     }
 
     /// Whether no leadership transfer or vote has disabled the lease for `term`.
@@ -212,8 +217,8 @@ mod tests {
         }
 
         /// Node 1 is the leader in term 4.
-        fn claim(&self) -> LeadershipClaim<'_> {
-            LeadershipClaim { node: 1, leader_term: Some(4), applied_term: Some(4), voters: &self.voters }
+        fn leadership(&self) -> Leadership<'_> {
+            Leadership { node: 1, leader_term: Some(4), applied_term: Some(4), voters: &self.voters }
         }
 
         /// Node 2 acknowledges the heartbeat sent at `sent_ms`, possibly not for the first time.
@@ -223,7 +228,7 @@ mod tests {
 
         fn is_valid_after_ack(&self, sent_ms: u64, now_ms: u64, suspended_ms: u64) -> bool {
             self.record_ack(sent_ms);
-            self.lease.is_valid(&self.claim(), clock_reading(self.start, now_ms, suspended_ms))
+            self.lease.is_valid(&self.leadership(), clock_reading(self.start, now_ms, suspended_ms))
         }
     }
 
@@ -246,21 +251,21 @@ mod tests {
     fn lease_requires_leadership_quorum_and_an_applied_entry_of_the_term() {
         let fixture = Fixture::new();
         let now = clock_reading(fixture.start, 150, 0);
-        assert!(!fixture.lease.is_valid(&fixture.claim(), now), "no heartbeat was acknowledged");
+        assert!(!fixture.lease.is_valid(&fixture.leadership(), now), "no heartbeat was acknowledged");
         assert!(fixture.is_valid_after_ack(100, 150, 0));
-        for claim in [
-            LeadershipClaim { leader_term: None, ..fixture.claim() },
-            LeadershipClaim { applied_term: Some(3), ..fixture.claim() },
-            LeadershipClaim { applied_term: None, ..fixture.claim() },
-            LeadershipClaim { leader_term: Some(5), applied_term: Some(5), ..fixture.claim() },
-            LeadershipClaim { node: 9, ..fixture.claim() },
-            LeadershipClaim { voters: &[], ..fixture.claim() },
-            LeadershipClaim { voters: &[BTreeSet::from([1, 2, 3, 4, 5])], ..fixture.claim() },
+        for leadership in [
+            Leadership { leader_term: None, ..fixture.leadership() },
+            Leadership { applied_term: Some(3), ..fixture.leadership() },
+            Leadership { applied_term: None, ..fixture.leadership() },
+            Leadership { leader_term: Some(5), applied_term: Some(5), ..fixture.leadership() },
+            Leadership { node: 9, ..fixture.leadership() },
+            Leadership { voters: &[], ..fixture.leadership() },
+            Leadership { voters: &[BTreeSet::from([1, 2, 3, 4, 5])], ..fixture.leadership() },
         ] {
-            assert!(!fixture.lease.is_valid(&claim, now), "{claim:?}");
+            assert!(!fixture.lease.is_valid(&leadership, now), "{leadership:?}");
         }
         // A sole voter cannot be replaced without its own vote.
-        assert!(fixture.lease.is_valid(&LeadershipClaim { voters: &[BTreeSet::from([1])], ..fixture.claim() }, now));
+        assert!(fixture.lease.is_valid(&Leadership { voters: &[BTreeSet::from([1])], ..fixture.leadership() }, now));
     }
 
     #[test]
@@ -291,8 +296,8 @@ mod tests {
         let (in_both, in_one, unacked) = ([[1, 2, 3], [1, 2, 4]], [[1, 2, 3], [2, 4, 5]], [[1, 2, 3], [1, 4, 5]]);
         for (voters, expected) in [(in_both, true), (in_one, false), (unacked, false)] {
             let voters = voters.map(BTreeSet::from);
-            let claim = LeadershipClaim { voters: &voters, ..fixture.claim() };
-            assert_eq!(fixture.lease.is_valid(&claim, clock_reading(fixture.start, 150, 0)), expected);
+            let leadership = Leadership { voters: &voters, ..fixture.leadership() };
+            assert_eq!(fixture.lease.is_valid(&leadership, clock_reading(fixture.start, 150, 0)), expected);
         }
     }
 
@@ -305,7 +310,7 @@ mod tests {
         fixture.lease.finish_transfer(4);
         // The second transfer is still pending, and could be triggered in any term.
         fixture.lease.record_ack(3, 6, fixture.start + Duration::from_millis(100));
-        let later = LeadershipClaim { leader_term: Some(6), applied_term: Some(6), ..fixture.claim() };
+        let later = Leadership { leader_term: Some(6), applied_term: Some(6), ..fixture.leadership() };
         assert!(!fixture.lease.is_valid(&later, clock_reading(fixture.start, 150, 0)));
         fixture.lease.finish_transfer(5);
         assert!(!fixture.is_valid_after_ack(100, 150, 0));
@@ -331,6 +336,6 @@ mod tests {
         let fixture = Fixture::new();
         fixture.record_ack(100);
         let now = ClockReading { monotonic: fixture.start + Duration::from_millis(150), boottime: None };
-        assert!(!fixture.lease.is_valid(&fixture.claim(), now));
+        assert!(!fixture.lease.is_valid(&fixture.leadership(), now));
     }
 }

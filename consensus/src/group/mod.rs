@@ -25,7 +25,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::config::COMMAND_BYTES_MAX;
 use crate::error::{GroupError, ReadError, WriteError};
-use crate::group::lease::{ClockReading, LeadershipClaim, Lease};
+use crate::group::lease::{ClockReading, Leadership, Lease};
 use crate::raft::raft_types::{Command, Raft, TypeConfig, position};
 use crate::raft::replica::Replica;
 use crate::storage::backpressure;
@@ -204,13 +204,13 @@ impl Group {
         let metrics = self.inner.metrics.borrow_watched();
         let applied = metrics.last_applied.as_ref().map(position);
         let is_leader = metrics.state == ServerState::Leader && metrics.running_state.is_ok();
-        let claim = LeadershipClaim {
+        let leadership = Leadership {
             node: metrics.id,
             leader_term: is_leader.then_some(metrics.current_term),
             applied_term: applied.map(|at| at.term),
             voters: metrics.membership_config.get_joint_config(),
         };
-        let has_lease = self.inner.lease.is_valid(&claim, now);
+        let has_lease = self.inner.lease.is_valid(&leadership, now);
         GroupSummary { leader: metrics.current_leader, applied, has_lease, generation: self.generation() }
     }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use dnc_consensus::{ClockReading, GroupSummary, LeadershipClaim, NodeId};
+use dnc_consensus::{ClockReading, GroupSummary, Leadership, NodeId};
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft_rt::AsyncRuntime;
@@ -29,13 +29,13 @@ impl Group {
         self.with_metrics(|metrics| {
             let applied = metrics.last_applied.as_ref().map(position);
             let is_leader = metrics.state == ServerState::Leader && metrics.running_state.is_ok();
-            let claim = LeadershipClaim {
+            let leadership = Leadership {
                 node: metrics.id,
                 leader_term: is_leader.then_some(metrics.current_term),
                 applied_term: applied.map(|log_position| log_position.term),
                 voters: metrics.membership_config.get_joint_config(),
             };
-            let has_lease = self.lease.is_valid(&claim, to_lease_clock(now));
+            let has_lease = self.lease.is_valid(&leadership, to_lease_clock(now));
             if has_lease {
                 self.context.observe_lease(metrics.id, metrics.current_term);
             }

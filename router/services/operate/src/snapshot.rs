@@ -140,13 +140,14 @@ impl<'a> ClusterSnapshot<'a> {
     fn shard_status(&self, id: ShardId) -> ShardStatus {
         let voters = self.catalog.shard_map.replicas(id);
         // If several replicas claim leadership, the one with the newest log wins.
-        let leader_claim = |node: &&NodeId| self.replica(id, **node).filter(|replica| replica.leader == **node);
+        let self_reported_leader = |node: &&NodeId| self.replica(id, **node).filter(|replica| replica.leader == **node);
         let last_position = |node: &&NodeId| {
             let last = self.replica(id, **node).and_then(|replica| replica.last);
             last.map(|last| (last.term, last.index))
         };
         let hosts = self.catalog.hosts(id);
-        let leader = hosts.iter().filter(|node| leader_claim(node).is_some()).max_by_key(last_position).copied();
+        let leader =
+            hosts.iter().filter(|node| self_reported_leader(node).is_some()).max_by_key(last_position).copied();
         // Take the sizes from the leader, or from the largest replica if there is no leader.
         let reports = || hosts.iter().filter_map(|node| self.replica(id, *node));
         let size_source = leader.and_then(|node| self.replica(id, node));
@@ -252,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn newest_log_wins_competing_leader_claims() {
+    fn newest_log_wins_among_self_reported_leaders() {
         let catalog = four_node_catalog();
         let mut reports = FakeReports::healthy(&catalog);
         let other = reports.replica_mut(2, 0);
