@@ -114,7 +114,12 @@ impl Services {
             }),
             Arc::new(AuditApi { audit: audit.clone() }),
             Arc::new(ComplianceApi {
-                compliance: ComplianceService::new(cluster.clone(), audit.clone(), &options.spool_dir),
+                compliance: ComplianceService::new(
+                    cluster.clone(),
+                    audit.clone(),
+                    suppressions.clone(),
+                    &options.spool_dir,
+                ),
                 reports: reports.clone(),
                 suppressions: suppressions.clone(),
             }),

@@ -178,7 +178,9 @@ def pairs(query: Query) -> list[tuple[str, str]]:
         address[state] = zones
     if query.state:
         state = STATE_BY_ABBREVIATION[query.state]
-        address.setdefault(state, STATE_ZONES[state])
+        # docs/policies.md: a state alone keeps the zones of a number from that state.
+        own_zones = {zone for own, zone in number_pairs(query.phone) if own == state and not query.zip and not query.time_zone}
+        address.setdefault(state, own_zones or STATE_ZONES[state])
     possible = {(state, zone) for state, zones in address.items() for zone in zones} or number_pairs(query.phone)
     # A time zone that an address does not have, or one outside the US and Canada, counts in addition to the others.
     abroad = bool(query.time_zone) and not any(is_clock_of(query.time_zone or "", state) for state in STATE_ZONES)

@@ -74,6 +74,7 @@ class ConsentRule(NamedTuple):
 # Rules for sales with any technology. Those for dialers and recordings (AZ, FL, IN, MD, NM, OK, PA) are omitted:
 # on a wireless line, federal law already requires as much consent, and no relationship excuses it.
 CONSENT_RULES = [
+    ConsentRule("AZ", (VOICE,), EXPRESS),  # A.R.S. 44-1278(B)(3)
     ConsentRule("CA", (TEXT,), EXPRESS, CUSTOMER),  # Bus. & Prof. Code 17538.41
     ConsentRule("CT", CHANNELS, WRITTEN, CUSTOMER),  # Gen. Stat. 42-288a
     ConsentRule("LA", (VOICE,), EXPRESS),  # PSC Order R-29617

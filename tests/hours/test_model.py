@@ -13,7 +13,7 @@ CASES: dict[str, tuple[str, dict[str, str], str, bool, str]] = {
     "spring forward": ("201555", {}, "2026-03-08T02:00", False, "2026-03-08T12:00"),
     "fall back": ("201555", {}, "2026-11-01T01:00", False, "2026-11-01T13:00"),
     "Phoenix in summer": ("602555", {}, "2026-07-15T15:00", True, "2026-07-16T04:00"),
-    "Arizona includes the Navajo Nation": ("602555", {"state": "AZ"}, "2026-07-15T15:00", True, "2026-07-16T03:00"),
+    "Arizona includes the Navajo Nation": ("201555", {"state": "AZ"}, "2026-07-15T15:00", True, "2026-07-16T03:00"),
     "Chattanooga exchange": ("423265", {}, "2026-01-14T13:00", True, "2026-01-15T02:00"),
     "split overlay": ("448555", {}, "2026-01-14T13:00", False, "2026-01-14T14:00"),
     "Orlando is on Eastern Time": ("689555", {}, "2026-01-14T15:00", True, "2026-01-15T01:00"),

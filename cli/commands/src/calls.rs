@@ -17,7 +17,7 @@ use super::report::PeriodArgs;
 use super::suppress::EXIT_PARTIAL;
 use super::upload::{BATCH_RETRY_TIMEOUT, or_default_if_unimplemented};
 use crate::args::{ClientArgs, OutputFormat};
-use crate::layout::LayoutFlags;
+use crate::layout::{LayoutFlags, dispositions};
 use crate::output::{self, thousands};
 use crate::{UserContext, connect, rejects, sanitize, user_error};
 
@@ -70,6 +70,16 @@ struct ImportArgs {
     /// Why that import is replaced, for the report and the evidence.
     #[arg(long, requires = "replace")]
     reason: Option<String>,
+    /// Also take back the opt-outs that only the replaced import has.
+    #[arg(long, requires = "replace")]
+    undo_opt_outs: bool,
+    /// Add no opt-outs for dispositions such as Do Not Call.
+    #[arg(long)]
+    no_opt_outs: bool,
+    /// What an unknown disposition means: do_not_call, wrong_number or other. The answer is saved for all later calls,
+    /// which needs dnc:write. Repeatable.
+    #[arg(long, value_name = "VALUE=MEANING", value_parser = dispositions::parse)]
+    disposition: Vec<dispositions::Answer>,
     /// Write the invalid rows to this file, with the reason in the last column.
     #[arg(long, value_name = "FILE")]
     rejects: Option<PathBuf>,
@@ -161,7 +171,7 @@ impl CallDestination for RemoteDestination {
                             .iter_mut()
                             .flat_map(|call| [&mut call.channel, &mut call.purpose, &mut call.technology]);
                         values.filter(|value| *value == "other").for_each(String::clear);
-                        self.0.report_calls(v1::ReportCallsRequest { calls }).await
+                        self.0.report_calls(v1::ReportCallsRequest { calls, ..Default::default() }).await
                     }
                     sent => sent,
                 },
@@ -185,8 +195,10 @@ impl ImportArgs {
         if let Some(path) = &self.rejects {
             rejects::prepare(path, std::slice::from_ref(&self.file))?;
         }
-        let (file, _) = self.layout_flags.open(&self.file, FileKind::Calls, &self.client_args, self.dry_run).await?;
+        let (mut file, _) =
+            self.layout_flags.open(&self.file, FileKind::Calls, &self.client_args, self.dry_run).await?;
         let client = connect(&self.client_args)?.with_patience(BATCH_RETRY_TIMEOUT);
+        dispositions::apply(&client, &self.disposition, &mut file.read_options.layout.saved, self.dry_run).await?;
         let log = CallLog {
             file,
             defaults: self.set,
@@ -194,8 +206,13 @@ impl ImportArgs {
             max_reject_bytes: rejects::max_bytes(self.rejects.as_deref()),
             replaces: self.replace.unwrap_or_default(),
             reason: self.reason.unwrap_or_default(),
+            undo_opt_outs: self.undo_opt_outs,
+            no_opt_outs: self.no_opt_outs,
         };
-        let mut result = log.import(&RemoteDestination(client)).await?;
+        let mut result = log.import(&RemoteDestination(client.clone())).await?;
+        if !self.disposition.is_empty() {
+            dispositions::settle_notes(&client, &result, user_name()).await?;
+        }
         let rows = std::mem::take(&mut result.rejects);
         if let Some(path) = self.rejects.filter(|_| !rows.is_empty()) {
             std::io::Write::write_all(&mut rejects::create(&path)?, rows.as_bytes())

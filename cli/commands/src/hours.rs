@@ -21,7 +21,7 @@ pub struct HoursArgs {
     at: String,
     #[command(flatten)]
     address: PartyAddressArgs,
-    /// manual, autodialer, prerecorded or ai_voice. Some states limit only automated calls.
+    /// manual, autodialer (with a random or sequential number generator), prerecorded or ai_voice. Some states limit only automated calls.
     #[arg(long, value_name = "NAME", default_value = "")]
     technology: String,
     /// marketing or informational. Most states limit only marketing.

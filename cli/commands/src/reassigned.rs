@@ -33,6 +33,25 @@ enum Command {
     Export(Box<ExportArgs>),
     /// Record the answers, or a carrier's deactivations. A yes ends the exemptions up to the date that was asked about.
     Import(Box<ImportArgs>),
+    /// Confirm that the customer on file has a disconnected number now, so that purchases exempt it again.
+    ConfirmOwner(Box<ConfirmOwnerArgs>),
+}
+
+#[derive(clap::Args)]
+struct ConfirmOwnerArgs {
+    /// Phone number.
+    number: String,
+    /// Day of this person's first purchase that should count.
+    #[arg(long, value_name = "YYYY-MM-DD")]
+    since: String,
+    /// How it was confirmed, for the evidence.
+    #[arg(long, value_name = "TEXT")]
+    reason: String,
+    /// Person who confirms it.
+    #[arg(long, value_name = "NAME", default_value = "")]
+    recorded_by: String,
+    #[command(flatten)]
+    client_args: ClientArgs,
 }
 
 #[derive(clap::Args)]
@@ -80,8 +99,23 @@ pub fn run(args: ReassignedArgs) -> crate::CommandFuture {
         match args.command {
             Command::Export(args) => args.run().await.map(|()| ExitCode::SUCCESS),
             Command::Import(args) => args.run().await,
+            Command::ConfirmOwner(args) => args.run().await.map(|()| ExitCode::SUCCESS),
         }
     })
+}
+
+impl ConfirmOwnerArgs {
+    async fn run(self) -> Result<()> {
+        let Self { number: phone_number, since, reason: source, recorded_by, client_args } = self;
+        let answered_on = dnc_clock::today().to_string();
+        let items = vec![v1::ReassignedAnswer { phone_number, answer: "new_owner".into(), answered_on, since }];
+        let request = v1::RecordReassignedRequest { items, source, recorded_by, ..Default::default() };
+        let send = async |client: &Client| client.record_reassigned(request).await;
+        crate::call_and_print(&client_args, "failed to confirm the owner", send, |_| {
+            output::line("confirmed; import or grant the purchase again")
+        })
+        .await
+    }
 }
 
 async fn for_each_due(client: &Client, mut on_number: impl FnMut(v1::DueNumber)) -> Result<()> {

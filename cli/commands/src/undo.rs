@@ -15,6 +15,9 @@ use crate::{call_and_print, output};
 pub struct UndoImportArgs {
     /// ID from `dnc imports list`.
     id: String,
+    /// For a call log or an exemption file: also take back the opt-outs that its requests not to be called added.
+    #[arg(long)]
+    undo_opt_outs: bool,
     #[command(flatten)]
     flags: UndoFlags,
 }
@@ -98,7 +101,14 @@ impl DismissRowsArgs {
 impl UndoImportArgs {
     pub async fn run(self) -> Result<ExitCode> {
         let UndoFlags { reason, undone_by, dry_run, client_args } = self.flags;
-        let request = UndoImportRequest { import_id: self.id, reason: reason.unwrap_or_default(), undone_by, dry_run };
+        let request = UndoImportRequest {
+            import_id: self.id,
+            reason: reason.unwrap_or_default(),
+            undone_by,
+            dry_run,
+            undo_opt_outs: self.undo_opt_outs,
+            replaced_by: String::new(),
+        };
         let send = async |client: &Client| client.undo_import(request).await;
         call_and_print(&client_args, "failed to undo the import", send, print_result).await?;
         Ok(ExitCode::SUCCESS)

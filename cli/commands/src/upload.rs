@@ -187,6 +187,10 @@ pub fn print_notes(notes: &[Diagnostic]) {
     for note in notes {
         match note.code.as_str() {
             "file_layout" => output::note(format_args!("read as: {note}")),
+            // An ordinary nightly file has these.
+            "relationships_lapsed" | "exemptions_ended" | "consent_refused" | "do_not_call_entered" => {
+                output::note(note)
+            }
             _ => output::warning(advice::render(note)),
         }
     }

@@ -37,8 +37,8 @@ pub use error::{LineError, ListFileError, SinkError};
 pub use layout::reassigned::parse_answer;
 pub use layout::vocabulary::{is_routine_disposition, is_stop_disposition, is_wrong_number};
 pub use layout::{
-    Column, ColumnMapping, Field, Inspection, Layout, LayoutChoices, NO_SAVED_LAYOUT, RowFilter, ValueFormats, inspect,
-    plain_name,
+    Column, ColumnMapping, DISPOSITIONS_LAYOUT, DispositionMeaning, Dispositions, Field, Inspection, Layout,
+    LayoutChoices, NO_SAVED_LAYOUT, RowFilter, ValueFormats, inspect, plain_name,
 };
 pub use lists::changes::{AmbiguousChange, BlockChange, Changes, Latest, Settled, TooManyChanges};
 pub use lists::entry::{Action, Entry, ListChange, ListKind};

@@ -31,7 +31,8 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// | 4 | the audit log ([`crate::catalog::audit`]); feeds, webhooks and rollouts ([`crate::shard::feed`]) |
 /// | 5 | see [`LEVEL_5`] |
 /// | 6 | see [`LEVEL_6`] |
-pub const MAX_FEATURE_LEVEL: u32 = 6;
+/// | 7 | see [`LEVEL_7`] |
+pub const MAX_FEATURE_LEVEL: u32 = 7;
 
 /// The lowest cluster feature level that supports feeds, webhooks and rollouts.
 pub const EVENTS_LEVEL: u32 = 4;
@@ -48,6 +49,11 @@ pub const LEVEL_5: u32 = 5;
 /// the safety checks for lists that were cut, the settings of state rules, open contracts, refusals of consent,
 /// grouped violation events, [`crate::shard::attempts`] and [`crate::optouts::reassigned`].
 pub const LEVEL_6: u32 = 6;
+
+/// The level that enables imported law tables ([`crate::policy::LawTables`]), the grace period of quarterly lists,
+/// enforcing consent for recorded voices alone, [`crate::optouts::repeat`], the opt-in dates of removals, the shard rules of
+/// [`ShardCommand::Level7`](crate::shard::command::ShardCommand), correcting attempts, and clocks that a second source confirms.
+pub const LEVEL_7: u32 = 7;
 
 /// The release that a process runs. A process that reports none runs release 0.1.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -17,6 +17,7 @@ use crate::catalog::audit::{Actor, TenantAuditPolicy};
 use crate::catalog::rollout::RolloutStage;
 use crate::catalog::tenant::{ListTerms, SettingsPatch};
 use crate::catalog::webhook::Webhook;
+use crate::policy::ImportedLaw;
 use crate::registry::rule::Rule;
 use crate::registry::{ContentSummary, ExpiryNotice, RegistryKind, SealedKey, Settings, SyncLease, SyncRecord};
 
@@ -32,6 +33,7 @@ pub struct NodeAddresses {
 /// A proposed catalog change. Every change is safe to retry: a duplicate changes nothing, and either returns the same
 /// result or is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::large_enum_variant, reason = "changes are rare, and are not kept in bulk")]
 pub enum Change {
     /// Bootstraps the cluster. Only the first bootstrap takes effect.
     #[serde(rename = "Found")]
@@ -435,6 +437,22 @@ pub enum Change {
     },
     /// Takes back the confirmation of a restore, because a predecessor has changes that are missing here.
     ReopenRestore,
+    /// Activates a law table. This variant and those below need feature level 7.
+    SetLaw {
+        /// The edition of the cluster's tables that the change is based on.
+        edition: u64,
+        /// `None` is the built-in table.
+        table: Option<ImportedLaw>,
+        /// Whether it takes back the latest import, which replaced `table`.
+        is_undo: bool,
+    },
+    /// Reports that a second source agrees with the cluster's time after a jump. Nothing expires because of it.
+    AttestClock {
+        /// In Unix milliseconds.
+        now_ms: u64,
+        /// For the audit log.
+        source: String,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,12 +2,12 @@
 //!
 //! Routers report the time every hour. A time more than a day after the last report is a jump, or a long downtime,
 //! which looks the same. Opt-outs and audit records do not expire until an operator confirms the time or the clock is
-//! corrected. Reports also start the catalog's undo history, which needs a timestamp.
+//! corrected. Attempt limits wait too, but for them a second source of time suffices. Reports also start the catalog's undo history, which needs a timestamp.
 
 use serde::{Deserialize, Serialize};
 
 use super::{Catalog, CatalogRejection, Decision};
-use crate::base::release::LEVEL_5;
+use crate::base::release::{LEVEL_5, LEVEL_7};
 use crate::base::time::{DAY_MS, HOUR_MS};
 
 /// The longest step that is not a jump.
@@ -26,12 +26,25 @@ pub struct ClockRecord {
     pub seen_ms: u64,
     /// The end of the grace period after the last confirmed jump.
     pub grace_until_ms: u64,
+    /// During an unconfirmed jump, the last time that a second source confirmed, or that followed one without a jump.
+    /// Needs feature level 7.
+    #[serde(skip_serializing_if = "crate::codec::is_default")]
+    pub attested_ms: u64,
 }
 
 impl ClockRecord {
     /// Whether there is nothing to store.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
+    }
+
+    fn is_attested(&self, now_ms: u64) -> bool {
+        self.attested_ms > 0 && now_ms.saturating_sub(self.attested_ms) <= MAX_STEP_MS
+    }
+
+    /// Whether a report would move the attested time.
+    fn follows_attested(&self, now_ms: u64) -> bool {
+        self.is_attested(now_ms) && self.attested_ms.abs_diff(now_ms) > HOUR_MS
     }
 }
 
@@ -47,6 +60,11 @@ impl Catalog {
             seen_ms => (seen_ms, MAX_STEP_MS),
         };
         (self.level >= LEVEL_5 && now_ms.saturating_sub(last_ms) > max_step_ms).then_some(last_ms)
+    }
+
+    /// Whether the time is certain enough for attempt limits, which a clock that is ahead would lift.
+    pub fn can_count_attempts(&self, now_ms: u64) -> bool {
+        self.clock_jump_from(now_ms).is_none() || self.clock.is_attested(now_ms)
     }
 
     /// The time up to which opt-outs may expire. Nothing expires during a restore or a grace period, or while the
@@ -66,7 +84,10 @@ impl Catalog {
 
     /// Whether reporting `now_ms` would change the catalog.
     pub fn needs_clock_report(&self, now_ms: u64) -> bool {
-        let is_due = self.clock_jump_from(now_ms).is_none() && self.clock.seen_ms.abs_diff(now_ms) > HOUR_MS;
+        let is_due = match self.clock_jump_from(now_ms) {
+            None => self.clock.seen_ms.abs_diff(now_ms) > HOUR_MS,
+            Some(_) => self.clock.follows_attested(now_ms),
+        };
         self.level >= LEVEL_5 && self.restoring.is_none() && (is_due || self.history_needs_restart(now_ms))
     }
 
@@ -81,17 +102,29 @@ impl Catalog {
         self.audit.log.is_some() && self.history.needs_restart(now_ms)
     }
 
+    pub(super) fn attest_clock(&mut self, now_ms: u64) -> Result<Decision, CatalogRejection> {
+        self.check_level(LEVEL_7)?;
+        if !self.can_count_attempts(now_ms) {
+            self.clock.attested_ms = now_ms;
+            self.revision += 1;
+        }
+        Ok(Decision::Done { revision: self.revision })
+    }
+
     pub(super) fn observe_clock(&mut self, now_ms: u64, confirm: bool) -> Result<Decision, CatalogRejection> {
         self.check_level(LEVEL_5)?;
         let (before, restart_history) = (self.clock, self.history_needs_restart(now_ms));
         if self.clock_jump_from(now_ms).is_some() {
             if confirm {
-                self.clock = ClockRecord { seen_ms: now_ms, grace_until_ms: now_ms.saturating_add(GRACE_MS) };
+                self.clock =
+                    ClockRecord { seen_ms: now_ms, grace_until_ms: now_ms.saturating_add(GRACE_MS), attested_ms: 0 };
+            } else if self.clock.follows_attested(now_ms) {
+                self.clock.attested_ms = now_ms;
             }
         } else if self.clock.seen_ms.abs_diff(now_ms) > HOUR_MS {
             // A step backward is accepted too: it deletes nothing, and the next jump is measured from it.
             let grace_until_ms = self.clock.grace_until_ms.min(now_ms.saturating_add(GRACE_MS));
-            self.clock = ClockRecord { seen_ms: now_ms, grace_until_ms };
+            self.clock = ClockRecord { seen_ms: now_ms, grace_until_ms, attested_ms: 0 };
         }
         if restart_history {
             self.history.restart(Some(now_ms));

@@ -17,6 +17,7 @@ use crate::base::shared_map::{Difference, SharedMap};
 use crate::catalog::tenant::{DEFAULT_TENANT_ID, ListTerms, Tenant, TenantOptions, Tenants};
 use crate::catalog::view::View;
 use crate::codec;
+use crate::policy::ImportedLaw;
 use crate::registry::rule::Rule;
 use crate::registry::{CoverageUnion, Registry, Settings};
 
@@ -69,6 +70,8 @@ pub enum PreviousValue {
     RestoreUnconfirmed(bool),
     /// Needs feature level 6.
     UnconfirmedShards(BTreeSet<ShardId>),
+    /// Needs feature level 7.
+    Law(Option<ImportedLaw>),
 }
 
 /// The parts of a catalog that a view is built from.
@@ -211,6 +214,9 @@ impl ViewParts {
                 }
                 Some(_) => {}
             }
+            if let Some((old, _)) = before.zip(current).filter(|(old, new)| old.law_tables != new.law_tables) {
+                previous.push(PreviousValue::Law(old.law_tables.active.clone()));
+            }
         }
         for Difference { key, before, .. } in current.rules.differences(&self.rules) {
             previous.push(
@@ -289,6 +295,13 @@ impl Catalog {
                 PreviousValue::Tenant(id, old) => {
                     if let Some(new) = past.tenants.get(&id).cloned() {
                         past.tenants.insert(Tenant { terms: old.0, options: old.1, ..Tenant::clone(&new) });
+                    }
+                }
+                PreviousValue::Law(active) => {
+                    if let Some(mut default) = past.tenants.get(&DEFAULT_TENANT_ID).map(|tenant| Tenant::clone(tenant))
+                    {
+                        default.law_tables.active = active;
+                        past.tenants.insert(default);
                     }
                 }
                 PreviousValue::NoTenant(_) => {}

@@ -4,5 +4,6 @@
 pub mod erasure;
 pub mod exemption;
 pub mod reassigned;
+pub mod repeat;
 pub mod suppression;
 pub mod undo;

@@ -24,6 +24,8 @@ pub enum AnswerKind {
     /// Not disconnected since the date. Only this answer gives the safe harbor of 47 CFR 64.1200(m).
     No,
     NoData,
+    /// A person has confirmed that the number's purchases from the date on are its current owner's. Needs feature level 7.
+    NewOwner,
     Yes,
     /// In a carrier's deactivation file.
     Deactivated,
@@ -69,11 +71,13 @@ pub struct DueSearch {
 
 impl AnswerKind {
     pub fn as_str(self) -> &'static str {
-        ["no", "no_data", "yes", "deactivated"][self as usize]
+        ["no", "no_data", "new_owner", "yes", "deactivated"][self as usize]
     }
 
     pub fn parse(name: &str) -> Option<Self> {
-        [Self::No, Self::NoData, Self::Yes, Self::Deactivated].into_iter().find(|kind| kind.as_str() == name)
+        [Self::No, Self::NoData, Self::NewOwner, Self::Yes, Self::Deactivated]
+            .into_iter()
+            .find(|kind| kind.as_str() == name)
     }
 
     pub fn ends_exemptions(self) -> bool {
@@ -101,7 +105,7 @@ impl AnswerLog {
         }
         self.0.push(new);
         if self.0.len() > MAX_ANSWERS {
-            self.0.sort_by_key(|answer| (answer.disconnected_since(), *answer));
+            self.0.sort_by_key(|answer| (answer.disconnected_since(), answer.kind == AnswerKind::NewOwner, *answer));
             self.0.remove(0);
         }
         self.0.sort();
@@ -115,6 +119,19 @@ impl AnswerLog {
     /// The latest date after which the number is known to have been disconnected.
     pub fn disconnected_since(&self) -> Option<Date> {
         self.0.iter().filter_map(ReassignedAnswer::disconnected_since).max()
+    }
+
+    /// The date of the latest disconnection, unless someone has since confirmed the owner for a purchase on `day`.
+    pub fn unconfirmed_since(&self, day: Date) -> Option<Date> {
+        let since = self.disconnected_since()?;
+        let known_on = self.0.iter().find(|answer| answer.disconnected_since() == Some(since))?.answered_on;
+        let confirms = |answer: &ReassignedAnswer| {
+            answer.kind == AnswerKind::NewOwner
+                && !answer.is_undone
+                && answer.answered_on >= known_on
+                && answer.since <= day
+        };
+        (!self.0.iter().any(confirms)).then_some(since)
     }
 
     /// Whether the newest data has been asked about an exemption of this date. A `no` also answers for later dates.

@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::ids::{RequestId, TenantId};
 use crate::base::scope_name;
+use crate::base::time::HOUR_MS;
+use crate::optouts::repeat::{self, Repeats};
 use crate::optouts::undo::UndoState;
 
 /// The maximum length of a brand name, a campaign name or a removal's text.
@@ -53,6 +55,9 @@ pub struct Suppression {
     /// The import that added the entry. Stored from feature level 6.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub import: Option<RequestId>,
+    /// The later imports that had it too. Stored from feature level 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub repeats: Option<Box<Repeats>>,
 }
 
 /// Which of a tenant's calls a suppression applies to.
@@ -89,6 +94,9 @@ pub struct Removal {
     /// Whether an undo has taken back the entry or may restore it. Stored from feature level 6.
     #[serde(default, skip_serializing_if = "UndoState::is_final")]
     pub undo: UndoState,
+    /// When the consumer opted in again, if the removal of an opt-out stated that. Stored from feature level 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub opted_in_ms: Option<u64>,
 }
 
 // === impl Suppression ===
@@ -107,6 +115,7 @@ impl Suppression {
             verified_ms: added_ms,
             details: Vec::new(),
             import: None,
+            repeats: None,
         }
     }
 
@@ -127,7 +136,7 @@ impl Suppression {
             Scope::Tenant => 0,
             Scope::Brand(name) | Scope::Campaign(name) => name.len(),
         };
-        ENTRY_OVERHEAD_BYTES + scope + self.details.len()
+        ENTRY_OVERHEAD_BYTES + scope + self.details.len() + self.repeats.as_ref().map_or(0, |_| repeat::MAX_BYTES)
     }
 
     /// Returns whether all fields except `id` are equal.
@@ -143,6 +152,7 @@ impl Suppression {
             verified_ms,
             details,
             import,
+            repeats,
         } = self;
         *tenant == other.tenant
             && *scope == other.scope
@@ -153,6 +163,7 @@ impl Suppression {
             && *verified_ms == other.verified_ms
             && *details == other.details
             && *import == other.import
+            && *repeats == other.repeats
     }
 }
 
@@ -161,6 +172,13 @@ impl Suppression {
 pub fn latest_day(ms: u64) -> Date {
     let time = i64::try_from(ms).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
     time.map_or(Date::MAX, |time| jiff::tz::offset(14).to_datetime(time).date())
+}
+
+/// Returns the time from which a call counts as made after an opt-out request. Midnight UTC means that only the date is
+/// known. The request may have been made during a call on that date, so it takes effect at the end of that date in
+/// Hawaii (UTC-10), 34 hours later.
+pub fn request_effective_ms(requested_ms: u64) -> u64 {
+    if requested_ms.is_multiple_of(24 * HOUR_MS) { requested_ms + 34 * HOUR_MS } else { requested_ms }
 }
 
 // === impl Removal ===

@@ -5,7 +5,7 @@ use std::fmt;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
-use super::{CallProfile, Confidence, LAW, PolicyMode, Provision, Rulebook, StateSet};
+use super::{CallProfile, Confidence, PolicyMode, Provision, Rulebook, StateSet, Technology};
 use crate::base::time::HOUR_MS;
 use crate::number::PhoneNumber;
 use crate::number::jurisdiction::Jurisdiction;
@@ -77,14 +77,15 @@ impl AttemptRule {
     pub(super) fn parse(provision: Provision, row: &[&str]) -> Option<Self> {
         let [purpose, channel, technology, max, window_hours] = *row else { return None };
         let [channel, purpose, technology] = [channel, purpose, technology].map(|name| name.trim_start_matches("any"));
+        let profile = CallProfile::parse(channel, purpose, technology).ok()?;
         Some(Self {
             state: Some(provision.jurisdiction),
             effective: provision.effective,
-            max: max.parse().ok()?,
-            window_hours: window_hours.parse().ok()?,
-            profile: CallProfile::parse(channel, purpose, technology).ok()?,
+            max: max.parse().ok().filter(|max| (1..=Self::MAX_CALLS).contains(max))?,
+            window_hours: window_hours.parse().ok().filter(|hours| (1..=Self::MAX_WINDOW_HOURS).contains(hours))?,
+            profile: CallProfile { technology: profile.technology.map(Technology::legal_category), ..profile },
             campaign: String::new(),
-            citation: provision.citation.into(),
+            citation: provision.citation,
             confidence: Some(provision.confidence),
         })
     }
@@ -123,7 +124,7 @@ impl<'a> Rulebook<'a> {
     pub fn attempt_rules(self, day: Date) -> Vec<&'a AttemptRule> {
         let is_effective = |rule: &&AttemptRule| rule.effective <= Some(day);
         let mut rules = Vec::<&AttemptRule>::new();
-        for rule in LAW.rules.attempts.iter().chain(&self.global.attempts).filter(is_effective) {
+        for rule in self.law.rules.attempts.iter().chain(&self.global.attempts).filter(is_effective) {
             match rules.iter_mut().find(|old| old.key() == rule.key()) {
                 Some(old) if old.effective <= rule.effective => *old = rule,
                 Some(_) => {}

@@ -100,10 +100,10 @@ impl ConsentRule {
                 rules.push(Self {
                     effective: provision.effective,
                     purpose: Purpose::parse("purpose", purpose).ok()?,
-                    technology: Technology::parse("technology", technology).ok()?,
-                    line_type: LineType::parse("line_type", line_type).ok()?,
+                    technology: Technology::parse("technology", technology).ok()?.legal_category(),
+                    line_type: LineType::parse("line_type", line_type).ok().filter(|it| *it != LineType::Unknown)?,
                     required: Consent::parse("required", required).ok()?,
-                    citation: provision.citation.into(),
+                    citation: provision.citation.clone(),
                     state: Some(provision.jurisdiction).filter(|state| !state.is_country()),
                     channel: (channel != "any").then(|| Channel::parse("channel", channel)).transpose().ok()?,
                     unless: (!unless.is_empty()).then(|| Relationship::parse("unless", unless)).transpose().ok()?,

@@ -52,7 +52,7 @@ pub enum Restriction<'a> {
     /// A no-call period is in effect.
     Closure(&'a Closure),
     /// The time is outside the rule's window for the local day.
-    Window(&'a HoursRule, Weekday, Option<&'static Holiday>),
+    Window(&'a HoursRule, Weekday, Option<&'a Holiday>),
 }
 
 /// `Ok` has the end of the current window. `Err` has the restriction and the earliest time at which it may end.
@@ -133,14 +133,14 @@ impl<'a> Rulebook<'a> {
     }
 
     /// Returns the holidays within `days` days from `first`, for each jurisdiction that has a holiday rule.
-    pub fn holidays(self, first: Date, days: usize) -> Vec<(Jurisdiction, Date, &'static Holiday)> {
+    pub fn holidays(self, first: Date, days: usize) -> Vec<(Jurisdiction, Date, &'a Holiday)> {
         let rules = self.sources().into_iter().flat_map(|(_, rules)| &rules.hours);
         let jurisdictions: BTreeSet<Jurisdiction> =
             rules.filter(|rule| rule.holidays.is_some()).map(|rule| rule.jurisdiction).collect();
         let holidays_on = |day| {
             jurisdictions
                 .iter()
-                .filter_map(move |jurisdiction| Some((*jurisdiction, day, Holiday::on(*jurisdiction, day)?)))
+                .filter_map(move |jurisdiction| Some((*jurisdiction, day, Holiday::on(self.law, *jurisdiction, day)?)))
         };
         first.series(1.day()).take(days).flat_map(holidays_on).collect()
     }
@@ -187,7 +187,7 @@ impl<'a> Rulebook<'a> {
             return Err((Restriction::NoRule(Some(jurisdiction.country())), tomorrow()));
         }
         for rule in self.hours_rules(jurisdiction, profile, day) {
-            let holiday = rule.holidays.and_then(|_| Holiday::on(jurisdiction, day));
+            let holiday = rule.holidays.and_then(|_| Holiday::on(self.law, jurisdiction, day));
             let window = rule.window_on(day.weekday(), holiday);
             let is_summer =
                 || time(window.start).is_some_and(|start| zone.rules().to_offset_info(start).dst().is_dst());
@@ -223,7 +223,12 @@ impl<'a> Rulebook<'a> {
             .filter(move |rule| rule.covers(profile))
     }
 
-    fn hours_in_effect(self, jurisdiction: Jurisdiction, automated_only: bool, day: Date) -> Vec<&'a HoursRule> {
+    pub(super) fn hours_in_effect(
+        self,
+        jurisdiction: Jurisdiction,
+        automated_only: bool,
+        day: Date,
+    ) -> Vec<&'a HoursRule> {
         let matches = |rule: &HoursRule| rule.jurisdiction == jurisdiction && rule.automated_only == automated_only;
         self.in_effect(|rules| &rules.hours, |rule| rule.effective, day, matches)
     }

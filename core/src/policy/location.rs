@@ -8,7 +8,7 @@ use jiff::civil::date;
 use jiff::tz::{Offset, TimeZone, TimeZoneDatabase};
 
 use super::call::parse_optional;
-use super::{LAW, StateSet};
+use super::{Law, StateSet};
 use crate::base::failure::InvalidField;
 use crate::number::PhoneNumber;
 use crate::number::area::Area;
@@ -127,6 +127,11 @@ impl Location {
         )
     }
 
+    /// Every time zone of a state from [`parse_state`].
+    pub fn for_state(state: Jurisdiction) -> Self {
+        Self::new(&[state], &TABLE.states[&state])
+    }
+
     /// Returns each state or country whose hours apply, paired with each time zone to evaluate them in.
     pub(super) fn jurisdiction_zones(&self) -> impl Iterator<Item = (Jurisdiction, Zone)> {
         let presumed = self.0.iter().filter_map(move |(_, zone)| Some((self.1?, *zone)));
@@ -167,12 +172,12 @@ impl LocationId {
     }
 
     /// Returns the location's state, if that state presumes residence from the area code.
-    fn presumed_state(self) -> Option<Jurisdiction> {
+    fn presumed_state(self, law: &Law) -> Option<Jurisdiction> {
         self.location()
             .0
             .iter()
             .map(|(jurisdiction, _)| *jurisdiction)
-            .find(|jurisdiction| LAW.presuming_states.contains(*jurisdiction))
+            .find(|jurisdiction| law.presuming_states.contains(*jurisdiction))
     }
 }
 
@@ -224,20 +229,32 @@ impl Address {
     }
 
     /// Whether the number has any effect on [`Address::locate`].
-    pub fn depends_on(&self, number_location: LocationId) -> bool {
-        !self.has_state_or_zip() || number_location.presumed_state().is_some()
+    pub fn depends_on(&self, number_location: LocationId, law: &Law) -> bool {
+        !self.has_state_or_zip()
+            || number_location.presumed_state(law).is_some()
+            || self.is_only_state_of(number_location)
+    }
+
+    /// Whether the address is only a state, and the number is from that state. It then says no more than the number.
+    fn is_only_state_of(&self, number_location: LocationId) -> bool {
+        let is_stated = |(state, _): &(Jurisdiction, Zone)| Some(*state) == self.state;
+        self.zip.is_none() && self.zone.is_none() && number_location.location().0.iter().any(is_stated)
     }
 
     /// Returns where the person at this address may be. If fields contradict each other, all their locations are
     /// included.
-    pub fn locate(&self, number_location: LocationId) -> Location {
+    pub fn locate(&self, number_location: LocationId, law: &Law) -> Location {
         let mut jurisdiction_zones = self.zip.map_or_else(BTreeSet::new, |zip| zip.location().0.clone());
         if let Some(state) =
             self.state.filter(|state| jurisdiction_zones.iter().all(|(jurisdiction, _)| jurisdiction != state))
         {
-            jurisdiction_zones.extend(TABLE.states[&state].iter().map(|zone| (state, *zone)));
+            if self.is_only_state_of(number_location) {
+                jurisdiction_zones.extend(number_location.location().0.iter().filter(|(own, _)| *own == state));
+            } else {
+                jurisdiction_zones.extend(Location::for_state(state).0);
+            }
         }
-        let presumed = number_location.presumed_state().filter(|state| {
+        let presumed = number_location.presumed_state(law).filter(|state| {
             self.has_state_or_zip() && jurisdiction_zones.iter().all(|(jurisdiction, _)| jurisdiction != state)
         });
         let base = if self.has_state_or_zip() {

@@ -1,7 +1,7 @@
 //! Policies: the rules that apply to a call besides the DNC lists. They decide whether the time of day is legal, which
 //! consent is needed, how often a number may be called, and what a state adds to the federal rules for lists.
 //!
-//! The law is data, with a citation in each row (`law.txt`). A [`Rulebook`] combines it with the rules that operators
+//! The law is data, with a citation in each row: `law.txt`, or a table that an administrator imported. A [`Rulebook`] combines it with the rules that operators
 //! and a tenant have added. If a fact about the call is unknown, the strictest case is assumed.
 //!
 //! Start at [`Rulebook::hours`] and [`Rulebook::consent`]. The check pipeline applies their results. The rules that
@@ -42,6 +42,8 @@ mod consent;
 mod holidays;
 mod hours;
 mod law;
+mod law_diff;
+mod law_tables;
 mod line_type;
 mod location;
 mod relationship;
@@ -57,7 +59,9 @@ pub use self::call::{CallOptions, CallProfile, Channel, Purpose, Technology};
 pub use self::consent::{Consent, ConsentPlace, ConsentRequirement, ConsentRule};
 pub use self::holidays::Holiday;
 pub use self::hours::{Compliance, Hours, Restriction};
-pub use self::law::{Confidence, LAW, Law, ListDefaults, Provision};
+pub use self::law::{Confidence, LAW, Law, ListDefaults, Provision, ProvisionKind};
+pub use self::law_diff::LawChange;
+pub use self::law_tables::{ImportedLaw, LawTables};
 pub use self::line_type::{LineFile, LineType};
 pub use self::location::{Address, Location, LocationId, Zone, parse_jurisdiction, parse_state};
 pub use self::relationship::{Relationship, RelationshipMonths, RelationshipPeriods};

@@ -34,7 +34,7 @@ enum Period {
     /// No shorter than the federal one.
     Federal,
     Months(u8),
-    Days(u8),
+    Days(u16),
     /// Monday to Friday. Holidays count too, which can only shorten the period.
     BusinessDays(u8),
 }
@@ -43,8 +43,8 @@ impl RelationshipPeriods {
     pub(super) fn parse(fields: &[&str]) -> Option<Self> {
         let [contract, purchase, inquiry] = fields else { return None };
         let parse = |text: &str| match text.split_once(' ').unwrap_or(("", text)) {
-            (_, "federal") => Some(Period::Federal),
-            (_, "none") => Some(Period::Days(0)),
+            ("", "federal") => Some(Period::Federal),
+            ("", "none") => Some(Period::Days(0)),
             (count, "months") => count.parse().ok().map(Period::Months),
             (count, "days") => count.parse().ok().map(Period::Days),
             (count, "business days") => count.parse().ok().map(Period::BusinessDays),
@@ -59,7 +59,7 @@ impl RelationshipPeriods {
         match self.0[kind as usize] {
             Period::Federal => None,
             Period::Months(count) => Some(since.saturating_add(i16::from(count).months())),
-            Period::Days(count) => Some(since.saturating_add(i16::from(count).days())),
+            Period::Days(count) => Some(since.saturating_add(i32::from(count).days())),
             Period::BusinessDays(count) => {
                 Some(since.series(1.day()).skip(1).filter(is_business_day).take(count.into()).last().unwrap_or(since))
             }
@@ -81,6 +81,10 @@ impl fmt::Display for RelationshipPeriods {
 }
 
 // === impl RelationshipMonths ===
+
+impl RelationshipMonths {
+    pub const MAX: u8 = 120;
+}
 
 impl Default for RelationshipMonths {
     fn default() -> Self {

@@ -1,27 +1,21 @@
 //! The calling hours and consent rules that apply to one tenant: built-in, global and its own.
 
-use std::sync::LazyLock;
-
 use jiff::Timestamp;
 use jiff::civil::{Date, Weekday};
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::{Xxh3, xxh3_64};
+use xxhash_rust::xxh3::Xxh3;
 
-use super::{Confidence, ConsentRule, LAW, Provision, StateSet, Window, law};
+use super::{Confidence, ConsentRule, Law, Provision, StateSet, Window};
 use crate::codec;
 use crate::number::jurisdiction::Jurisdiction;
 
-/// The day on which the built-in rules were last compared with their sources.
-const REVIEWED_ON: &str = "2026-12-31";
-
-static BUILT_IN_HASH: LazyLock<u64> = LazyLock::new(|| xxh3_64(law::TEXT.as_bytes()));
 static NO_RULES: PolicyRules =
     PolicyRules { hours: Vec::new(), consent: Vec::new(), closures: Vec::new(), attempts: Vec::new() };
 
 named_enum! {
     /// Where a rule comes from.
     RuleSource, "built_in, global or tenant" {
-        /// Shipped with this release.
+        /// In the law table, which is this release's or an imported one.
         BuiltIn = "built_in",
         /// Added by an operator for all tenants. It replaces a built-in rule with the same or an earlier date.
         Global = "global",
@@ -95,6 +89,7 @@ pub struct PolicyRules {
 /// All rules that apply to one tenant.
 #[derive(Clone, Copy)]
 pub struct Rulebook<'a> {
+    pub law: &'a Law,
     pub(super) global: &'a PolicyRules,
     pub(super) tenant: &'a PolicyRules,
 }
@@ -144,33 +139,33 @@ impl HoursRule {
             saturday: window(saturday)?,
             sunday: window(sunday)?,
             holidays: if holidays.is_empty() { None } else { Some(window(holidays)?) },
-            citation: citation.into(),
+            citation,
         })
     }
 }
 
 impl<'a> Rulebook<'a> {
-    /// Combines the built-in rules with the operator's and a tenant's, where there are any.
+    /// Combines a law table with the operator's and a tenant's, where there are any.
     #[inline]
-    pub(crate) fn new(global: Option<&'a PolicyRules>, tenant: Option<&'a PolicyRules>) -> Self {
-        Self { global: global.unwrap_or(&NO_RULES), tenant: tenant.unwrap_or(&NO_RULES) }
+    pub fn new(law: &'a Law, global: Option<&'a PolicyRules>, tenant: Option<&'a PolicyRules>) -> Self {
+        Self { law, global: global.unwrap_or(&NO_RULES), tenant: tenant.unwrap_or(&NO_RULES) }
     }
 
     /// The rules of each source.
     pub fn sources(self) -> [(RuleSource, &'a PolicyRules); 3] {
-        [(RuleSource::BuiltIn, &LAW.rules), (RuleSource::Global, self.global), (RuleSource::Tenant, self.tenant)]
+        [(RuleSource::BuiltIn, &self.law.rules), (RuleSource::Global, self.global), (RuleSource::Tenant, self.tenant)]
     }
 
-    /// The date of the built-in rules, and a hash of all rules.
+    /// The date of the law table, and a hash of all rules.
     pub fn version(self) -> String {
-        let mut hash = Xxh3::with_seed(*BUILT_IN_HASH);
+        let mut hash = Xxh3::with_seed(self.law.hash);
         [self.global, self.tenant].into_iter().for_each(|rules| hash.update(&codec::encode(rules)));
-        format!("{REVIEWED_ON}.{:08x}", hash.digest() >> 32)
+        format!("{}.{:08x}", self.law.reviewed_on, hash.digest() >> 32)
     }
 
     /// The states that have a consent rule.
     pub(crate) fn consent_states(self) -> StateSet {
-        LAW.consent_states
+        self.law.consent_states
             | self.global.consent.iter().chain(&self.tenant.consent).filter_map(|rule| rule.state).collect()
     }
 
@@ -184,7 +179,8 @@ impl<'a> Rulebook<'a> {
     ) -> Vec<&'a R> {
         let applies = |rule: &&R| matches(rule) && effective(rule) <= Some(day);
         // On equal dates `max_by_key` returns the last element, so a global rule wins.
-        let law = rules(&LAW.rules).iter().chain(rules(self.global)).filter(applies).max_by_key(|rule| effective(rule));
+        let law =
+            rules(&self.law.rules).iter().chain(rules(self.global)).filter(applies).max_by_key(|rule| effective(rule));
         law.into_iter().chain(rules(self.tenant).iter().filter(applies)).collect()
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{CallProfile, PolicyRules};
+use super::{CallProfile, PolicyRules, Technology};
 use crate::base::scope_name;
 use crate::number::jurisdiction::Jurisdiction;
 
@@ -44,6 +44,10 @@ pub struct PolicySettings {
     pub waived_states: BTreeMap<Jurisdiction, String>,
     #[serde(skip_serializing_if = "crate::codec::is_default")]
     pub attempts: AttemptSettings,
+    /// Whether consent is enforced, instead of reported, for a call that itself names a recording or an AI voice. Needs
+    /// feature level 7.
+    #[serde(skip_serializing_if = "crate::codec::is_default")]
+    pub enforces_recorded_voice: bool,
 }
 
 /// Needs feature level 6.
@@ -78,6 +82,19 @@ impl PolicyMode {
 }
 
 impl PolicySettings {
+    /// The mode for the consent of a call, by what its request stated.
+    #[inline]
+    pub fn consent_mode(&self, stated: CallProfile) -> PolicyMode {
+        let is_recorded = stated.technology.map(Technology::legal_category) == Some(Technology::Prerecorded);
+        if is_recorded && self.may_enforce_consent() { PolicyMode::Enforce } else { self.consent }
+    }
+
+    /// Whether consent is enforced for any call.
+    #[inline]
+    pub fn may_enforce_consent(&self) -> bool {
+        self.consent == PolicyMode::Enforce || (self.consent == PolicyMode::Report && self.enforces_recorded_voice)
+    }
+
     /// The key under which a campaign's defaults are stored, or would be. `None` for a placeholder.
     pub fn campaign_key(&self, name: &str) -> Option<String> {
         let (key, exact) = (scope_name::key(name)?, scope_name::exact_key(name)?);

@@ -16,7 +16,7 @@ fn utc(text: &str) -> Timestamp {
 
 fn location(prefix: &str, [state, zip, zone]: [&str; 3]) -> Location {
     let number = PhoneNumber::parse(&format!("{prefix}0123")).unwrap();
-    Address::parse(state, zip, zone).unwrap().locate(LocationId::for_number(number))
+    Address::parse(state, zip, zone).unwrap().locate(LocationId::for_number(number), &LAW)
 }
 
 /// Formats the result as `until TIME` if calls are allowed, or else `from TIME: RULE`.
@@ -49,7 +49,7 @@ fn rule(jurisdiction: &str, window: &str) -> HoursRule {
 #[test]
 fn the_built_in_hours_follow_the_called_partys_clock_and_state() {
     let no_rules = PolicyRules::default();
-    let rulebook = Rulebook { global: &no_rules, tenant: &no_rules };
+    let rulebook = Rulebook { law: &LAW, global: &no_rules, tenant: &no_rules };
     for (prefix, address, at, expected) in [
         ("201555", [""; 3], "2026-01-14T13:00", "until 01-15 02:00"),
         ("201555", [""; 3], "2026-01-15T01:59:59.999", "until 01-15 02:00"),
@@ -82,9 +82,19 @@ fn the_built_in_hours_follow_the_called_partys_clock_and_state() {
 }
 
 #[test]
+fn stated_state_does_not_widen_the_zone_of_its_own_area_code() {
+    let zones = |prefix, address| location(prefix, address).zones().into_iter().map(Zone::name).collect::<Vec<_>>();
+    assert_eq!(zones("214555", ["TX", "", ""]), ["America/Chicago"]);
+    assert_eq!(zones("201555", ["TX", "", ""]), ["America/Chicago", "America/Denver"]);
+    // A ZIP code or a time zone says more than the number.
+    assert_eq!(zones("214555", ["TX", "79901", ""]), ["America/Denver"]);
+    assert_eq!(zones("214555", ["TX", "", "America/Denver"]), ["America/Denver"]);
+}
+
+#[test]
 fn state_presumed_from_area_code_applies_in_addition_to_address() {
     let no_rules = PolicyRules::default();
-    let rulebook = Rulebook { global: &no_rules, tenant: &no_rules };
+    let rulebook = Rulebook { law: &LAW, global: &no_rules, tenant: &no_rules };
     // 20:30 in New Jersey.
     let (new_jersey, at) = (["NJ", "", ""], "2026-01-15T01:30");
     for (prefix, state) in [("203555", "US-CT"), ("305555", "US-FL"), ("410555", "US-MD"), ("405555", "US-OK")] {
@@ -110,15 +120,15 @@ fn global_rule_replaces_built_in_rule_and_tenant_rule_only_narrows() {
     let rules =
         |jurisdiction, window| PolicyRules { hours: vec![rule(jurisdiction, window)], ..PolicyRules::default() };
     let (wide, narrow) = (rules("US-FL", "0-24"), rules("US", "9-17"));
-    assert_eq!(hours(Rulebook { global: &no_rules, tenant: &wide }, &florida, at), "until 01-15 01:00");
-    assert_eq!(hours(Rulebook { global: &wide, tenant: &no_rules }, &florida, at), "until 01-15 02:00");
-    assert_eq!(hours(Rulebook { global: &wide, tenant: &narrow }, &florida, at), "until 01-14 22:00");
+    assert_eq!(hours(Rulebook { law: &LAW, global: &no_rules, tenant: &wide }, &florida, at), "until 01-15 01:00");
+    assert_eq!(hours(Rulebook { law: &LAW, global: &wide, tenant: &no_rules }, &florida, at), "until 01-15 02:00");
+    assert_eq!(hours(Rulebook { law: &LAW, global: &wide, tenant: &narrow }, &florida, at), "until 01-14 22:00");
     let (france, paris) = (rules("FR", "10-20"), location("+3312345", [""; 3]));
-    assert!(hours(Rulebook { global: &no_rules, tenant: &france }, &paris, at).starts_with("from never"));
-    assert_eq!(hours(Rulebook { global: &france, tenant: &no_rules }, &paris, at), "until 01-14 19:00");
+    assert!(hours(Rulebook { law: &LAW, global: &no_rules, tenant: &france }, &paris, at).starts_with("from never"));
+    assert_eq!(hours(Rulebook { law: &LAW, global: &france, tenant: &no_rules }, &paris, at), "until 01-14 19:00");
     assert_ne!(
-        Rulebook { global: &no_rules, tenant: &wide }.version(),
-        Rulebook { global: &wide, tenant: &no_rules }.version()
+        Rulebook { law: &LAW, global: &no_rules, tenant: &wide }.version(),
+        Rulebook { law: &LAW, global: &wide, tenant: &no_rules }.version()
     );
 }
 
@@ -127,7 +137,8 @@ fn a_closure_ends_the_window_before_it_and_delays_the_next() {
     let (jurisdiction, start, end) = ("US-LA".parse().unwrap(), utc("2026-09-01T18:00"), Some(utc("2026-09-03T05:00")));
     let closures = vec![Closure { jurisdiction, start, end, reason: "hurricane".into() }];
     let (no_rules, closed) = (PolicyRules::default(), PolicyRules { closures, ..PolicyRules::default() });
-    let (rulebook, louisiana) = (Rulebook { global: &closed, tenant: &no_rules }, location("504555", [""; 3]));
+    let (rulebook, louisiana) =
+        (Rulebook { law: &LAW, global: &closed, tenant: &no_rules }, location("504555", [""; 3]));
     assert_eq!(hours(rulebook, &louisiana, "2026-09-01T15:00"), "until 09-01 18:00");
     assert_eq!(
         hours(rulebook, &louisiana, "2026-09-01T18:00"),
@@ -140,7 +151,7 @@ fn a_closure_ends_the_window_before_it_and_delays_the_next() {
 fn hours_are_violated_only_if_no_unknown_fact_could_allow_the_call() {
     let no_rules = PolicyRules::default();
     let compliance = |prefix, technology, at| {
-        Rulebook { global: &no_rules, tenant: &no_rules }
+        Rulebook { law: &LAW, global: &no_rules, tenant: &no_rules }
             .hours_compliance(
                 &location(prefix, [""; 3]),
                 CallProfile::parse("", "marketing", "").unwrap().or(CallProfile { technology, ..Default::default() }),
@@ -159,7 +170,7 @@ fn hours_are_violated_only_if_no_unknown_fact_could_allow_the_call() {
 fn the_weekly_window_combines_all_rules() {
     let no_rules = PolicyRules::default();
     let weekly = |prefix| {
-        Rulebook { global: &no_rules, tenant: &no_rules }.weekly_window(
+        Rulebook { law: &LAW, global: &no_rules, tenant: &no_rules }.weekly_window(
             &location(prefix, [""; 3]),
             CallProfile::default(),
             utc("2026-12-01T00:00"),
@@ -200,7 +211,7 @@ fn consent_follows_federal_rules_and_assumes_strictest_case_if_unknown() {
         (["", "", ""], Landline, Consent::Written),
     ] {
         let profile = CallProfile::parse(channel, purpose, technology).unwrap();
-        let requirement = Rulebook { global: &no_rules, tenant: &no_rules }.consent(
+        let requirement = Rulebook { law: &LAW, global: &no_rules, tenant: &no_rules }.consent(
             profile,
             line_type,
             ConsentPlace::default(),

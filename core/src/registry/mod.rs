@@ -26,8 +26,8 @@ pub use self::list_time::ListTime;
 pub use self::regions::{RegionError, Regions, official_jurisdiction, summarize_areas};
 pub use self::safety_failure::SafetyFailure;
 pub use self::settings::{
-    ChangeLimits, DEFAULT_KEEP_VERSIONS, FEDERAL_MAX_AGE_DAYS, FetchSettings, ParseSettings, Schedule, SealedKey,
-    Settings, SubscriptionAccount,
+    AgeLimit, ChangeLimits, DEFAULT_KEEP_VERSIONS, FEDERAL_MAX_AGE_DAYS, FetchSettings, ParseSettings, Schedule,
+    SealedKey, Settings, SubscriptionAccount,
 };
 pub use self::states::StateList;
 pub use self::sync::{ExpiryNotice, MAX_HISTORY, SyncLease, SyncOutcome, SyncRecord, SyncState, SyncTrigger};

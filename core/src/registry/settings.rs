@@ -1,5 +1,6 @@
 //! Registry settings, which an operator can change at any time.
 
+use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
 use super::Format;
@@ -24,6 +25,10 @@ pub struct Settings {
     pub enabled: bool,
     /// The maximum age of a list at the time of a call.
     pub max_age_days: u16,
+    /// For a quarterly list, the days after the end of its calendar quarter for which it stays current, even beyond
+    /// `max_age_days`; 0 for any other list. Needs feature level 7.
+    #[serde(default, skip_serializing_if = "crate::codec::is_default")]
+    pub grace_days: u8,
     /// The number of fully imported versions to keep, including the active one.
     pub keep_versions: u8,
     /// How much an import may change the list without being forced.
@@ -165,7 +170,39 @@ impl Default for ChangeLimits {
     }
 }
 
+/// How long the lists of a registry stay current.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AgeLimit {
+    pub max_age_days: u16,
+    pub grace_days: u8,
+}
+
+impl AgeLimit {
+    /// The greatest age in days at which a list with this date is current.
+    #[inline]
+    pub fn days_for(self, list_date: Date) -> i64 {
+        let quarter_end = || jiff::civil::date(list_date.year(), (list_date.month() + 2) / 3 * 3, 1).last_of_month();
+        let by_quarter = match self.grace_days {
+            0 => 0,
+            grace_days => i64::from((quarter_end() - list_date).get_days()) + i64::from(grace_days),
+        };
+        by_quarter.max(self.max_age_days.into())
+    }
+
+    /// The days after `today` for which a list stays current; negative once it has expired.
+    #[inline]
+    pub fn days_left(self, list_date: Date, today: Date) -> i64 {
+        self.days_for(list_date) - i64::from((today - list_date).get_days())
+    }
+}
+
 // === impl Settings ===
+
+impl Settings {
+    pub fn age_limit(&self) -> AgeLimit {
+        AgeLimit { max_age_days: self.max_age_days, grace_days: self.grace_days }
+    }
+}
 
 impl Default for Settings {
     fn default() -> Self {
@@ -173,6 +210,7 @@ impl Default for Settings {
             jurisdiction: String::new(),
             enabled: true,
             max_age_days: FEDERAL_MAX_AGE_DAYS,
+            grace_days: 0,
             keep_versions: DEFAULT_KEEP_VERSIONS,
             guard: ChangeLimits::default(),
             exemption_months: RelationshipMonths::default(),

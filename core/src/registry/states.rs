@@ -1,6 +1,6 @@
 //! Default registry settings for states and countries, based on their DNC rules.
 //!
-//! The states' rows are in `policy/law.txt`. For any other state, a list expires after 31 days and an established
+//! The states' rows are in the law table. For any other state, a list expires after 31 days and an established
 //! business relationship (EBR) does not override its listings.
 
 use jiff::civil::Date;
@@ -8,19 +8,21 @@ use jiff::civil::Date;
 use super::{FEDERAL_MAX_AGE_DAYS, Registry, RegistryKind, Settings};
 use crate::base::release::LEVEL_5;
 use crate::number::jurisdiction::Jurisdiction;
-use crate::policy::{LAW, Law, RelationshipMonths};
+use crate::policy::{Law, RelationshipMonths};
 
 /// The known rules for a state's DNC list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct StateList {
+pub struct StateList<'a> {
     /// The number of days for which a published list is current.
     pub max_age_days: u16,
+    /// See [`Settings::grace_days`].
+    pub grace_days: u8,
     /// The law that establishes the list.
-    pub schedule_citation: &'static str,
+    pub schedule_citation: &'a str,
     /// How many whole months an EBR overrides a listing. Zero if it does not, or if the rule is unknown.
     pub exemption_months: RelationshipMonths,
     /// The law that limits EBRs.
-    pub ebr_citation: &'static str,
+    pub ebr_citation: &'a str,
 }
 
 /// The placeholder for a missing citation.
@@ -46,20 +48,35 @@ fn country_defaults(settings: &Settings) -> (RelationshipMonths, u16) {
     }
 }
 
+/// The EBR periods that feature level 1 gave to state registries. Every replica must apply the same ones, whatever its
+/// release's law table says.
+fn level_1_months(settings: &Settings) -> RelationshipMonths {
+    let state = Jurisdiction::for_registry(RegistryKind::State, settings).map(|state| state.to_string());
+    let (purchase, inquiry) = match state.as_deref().unwrap_or_default() {
+        "US-MO" => (5, 0),
+        "US-OK" => (24, 24),
+        "US-PA" | "US-TN" | "US-TX" => (12, 0),
+        _ => (0, 0),
+    };
+    RelationshipMonths { purchase, inquiry }
+}
+
 // === impl StateList ===
 
-impl StateList {
+impl<'a> StateList<'a> {
     /// Returns the rules of the registry's state, or the fallback if the state is not in the table.
-    pub fn for_settings(settings: &Settings) -> StateList {
+    pub fn for_settings(settings: &Settings, law: &'a Law) -> Self {
         let state = Jurisdiction::for_registry(RegistryKind::State, settings);
-        let list = state.and_then(|state| Law::row_on(&LAW.lists, state, Date::MAX));
-        let periods = list.and_then(|(row, _)| Law::row_on(&LAW.relationships, row.jurisdiction, Date::MAX));
+        let list = state.and_then(|state| Law::row_on(&law.lists, state, Date::MAX));
+        let periods = list.and_then(|(row, _)| Law::row_on(&law.relationships, row.jurisdiction, Date::MAX));
+        let exempting = list.filter(|(_, list)| list.exemption_months.purchase > 0).map(|(row, _)| row);
         StateList {
             max_age_days: list.map_or(FEDERAL_MAX_AGE_DAYS, |(_, list)| list.max_age_days),
-            schedule_citation: list.map_or(UNKNOWN, |(row, _)| row.citation),
+            grace_days: list.map_or(0, |(_, list)| list.grace_days),
+            schedule_citation: list.map_or(UNKNOWN, |(row, _)| &row.citation),
             exemption_months: list
                 .map_or(RelationshipMonths { purchase: 0, inquiry: 0 }, |(_, list)| list.exemption_months),
-            ebr_citation: periods.map_or(UNKNOWN, |(row, _)| row.citation),
+            ebr_citation: periods.map(|(row, _)| row).or(exempting).map_or(UNKNOWN, |row| &row.citation),
         }
     }
 }
@@ -74,7 +91,7 @@ impl Registry {
         let (old, settings) = (Settings::default(), &mut self.settings);
         let before = (settings.exemption_months, settings.max_age_days);
         let (exemption_months, max_age_days) = match (level, self.kind) {
-            (1, RegistryKind::State) => (StateList::for_settings(settings).exemption_months, old.max_age_days),
+            (1, RegistryKind::State) => (level_1_months(settings), old.max_age_days),
             (LEVEL_5, RegistryKind::Federal) => country_defaults(settings),
             _ => return false,
         };
@@ -93,15 +110,16 @@ impl Registry {
 // === impl Settings ===
 
 impl Settings {
-    pub fn defaults_for(kind: RegistryKind, jurisdiction: &str) -> Settings {
-        Settings { jurisdiction: jurisdiction.into(), ..Settings::default() }.with_jurisdiction_defaults(kind)
+    pub fn defaults_for(kind: RegistryKind, jurisdiction: &str, law: &Law) -> Settings {
+        Settings { jurisdiction: jurisdiction.into(), ..Settings::default() }.with_jurisdiction_defaults(kind, law)
     }
 
     /// Returns these settings with the maximum list age and the EBR periods of their state or country.
-    pub fn with_jurisdiction_defaults(self, kind: RegistryKind) -> Settings {
+    pub fn with_jurisdiction_defaults(self, kind: RegistryKind, law: &Law) -> Settings {
         let (exemption_months, max_age_days) = match kind {
             RegistryKind::State => {
-                (StateList::for_settings(&self).exemption_months, StateList::for_settings(&self).max_age_days)
+                let StateList { max_age_days, grace_days, exemption_months, .. } = StateList::for_settings(&self, law);
+                return Settings { max_age_days, grace_days, exemption_months, ..self };
             }
             RegistryKind::Federal => country_defaults(&self),
             RegistryKind::LineType(file) => (self.exemption_months, file.max_age_days(self.max_age_days)),
@@ -112,12 +130,16 @@ impl Settings {
 
     /// Returns a copy for another jurisdiction. Values still at the old jurisdiction's defaults change to the new
     /// one's.
-    pub fn with_jurisdiction(&self, kind: RegistryKind, jurisdiction: &str) -> Settings {
+    pub fn with_jurisdiction(&self, kind: RegistryKind, jurisdiction: &str, law: &Law) -> Settings {
         let (old_defaults, new_defaults) =
-            (Settings::defaults_for(kind, &self.jurisdiction), Settings::defaults_for(kind, jurisdiction));
+            (Settings::defaults_for(kind, &self.jurisdiction, law), Settings::defaults_for(kind, jurisdiction, law));
         let mut moved = Settings { jurisdiction: jurisdiction.into(), ..self.clone() };
         if self.max_age_days == old_defaults.max_age_days {
             moved.max_age_days = new_defaults.max_age_days;
+        }
+        // No other state's law allows this one's grace period.
+        if jurisdiction != self.jurisdiction {
+            moved.grace_days = 0;
         }
         if self.exemption_months == old_defaults.exemption_months {
             moved.exemption_months = new_defaults.exemption_months;
@@ -133,14 +155,19 @@ mod tests {
     #[test]
     fn defaults_follow_the_jurisdiction() {
         let defaults = |kind, jurisdiction| {
-            let settings = Settings::defaults_for(kind, jurisdiction);
+            let settings = Settings::defaults_for(kind, jurisdiction, &crate::policy::LAW);
             (settings.max_age_days, settings.exemption_months.purchase, settings.exemption_months.inquiry)
         };
-        let moved = Settings::defaults_for(RegistryKind::State, "TX").with_jurisdiction(RegistryKind::State, "LA");
-        assert_eq!(moved, Settings::defaults_for(RegistryKind::State, "LA"));
-        let customized = Settings { max_age_days: 7, ..Settings::defaults_for(RegistryKind::State, "TX") };
+        let moved = Settings::defaults_for(RegistryKind::State, "TX", &crate::policy::LAW).with_jurisdiction(
+            RegistryKind::State,
+            "LA",
+            &crate::policy::LAW,
+        );
+        assert_eq!(moved, Settings::defaults_for(RegistryKind::State, "LA", &crate::policy::LAW));
+        let customized =
+            Settings { max_age_days: 7, ..Settings::defaults_for(RegistryKind::State, "TX", &crate::policy::LAW) };
         assert_eq!(
-            customized.with_jurisdiction(RegistryKind::State, "LA").max_age_days,
+            customized.with_jurisdiction(RegistryKind::State, "LA", &crate::policy::LAW).max_age_days,
             7,
             "a customized value is kept"
         );

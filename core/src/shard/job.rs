@@ -14,6 +14,9 @@ pub const MAX_BYTES_PER_KIND: u64 = 256 << 20;
 /// Marks the counts of a held list, which has changed nothing yet.
 pub const HELD_PREFIX: &str = "would_be_";
 
+/// The name of the count of the requests in a call log or an exemption file that have an opt-out.
+pub const OPT_OUTS_COUNT: &str = "opt_outs";
+
 /// The record of one import or scrub. Times are Unix milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Job {

@@ -4,10 +4,9 @@
 use serde::{Deserialize, Serialize};
 
 use crate::base::ids::{RegistryId, TenantId, VersionId};
-use crate::base::time::HOUR_MS;
 use crate::number::PhoneNumber;
 use crate::optouts::exemption::Exemption;
-use crate::optouts::suppression::{Removal, Suppression};
+use crate::optouts::suppression::{Removal, Suppression, request_effective_ms};
 use crate::verdict::{Matches, OptOutMatch};
 
 /// A query for the history of numbers in one shard.
@@ -43,13 +42,6 @@ pub struct NumberHistory {
     pub exemptions: Vec<(Exemption, Option<Removal>)>,
     #[serde(default, skip_serializing_if = "crate::codec::is_default")]
     pub answers: crate::optouts::reassigned::AnswerLog,
-}
-
-/// Returns the time from which a call counts as made after an opt-out request. Midnight UTC means that only the date is
-/// known. The request may have been made during a call on that date, so it takes effect at the end of that date in
-/// Hawaii (UTC-10), 34 hours later.
-pub fn request_effective_ms(requested_ms: u64) -> u64 {
-    if requested_ms.is_multiple_of(24 * HOUR_MS) { requested_ms + 34 * HOUR_MS } else { requested_ms }
 }
 
 impl NumberHistory {

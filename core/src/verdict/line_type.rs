@@ -28,8 +28,8 @@ impl LineType {
                 continue;
             }
             let source = registry.source(number).filter(|source| source.list_date <= today);
-            let remaining =
-                source.map(|source| i64::from(file.max_age_days(registry.max_age_days)) - source.age_days(today));
+            let remaining = source
+                .map(|source| i64::from(file.max_age_days(registry.age_limit.max_age_days)) - source.age_days(today));
             let remaining = remaining.filter(|days| *days >= 0);
             days_remaining[file as usize] = days_remaining[file as usize].max(remaining);
             // An expired file can still make a number wireless, but not a landline.

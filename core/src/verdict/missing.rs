@@ -89,7 +89,7 @@ impl<'a> CoverageCheck<'a> {
     #[inline]
     pub(super) fn visit(&mut self, registry: &ViewRegistry) {
         let source = registry.source(self.number).filter(|source| source.list_date <= self.today);
-        let days_remaining = source.map(|source| i64::from(registry.max_age_days) - source.age_days(self.today));
+        let days_remaining = source.map(|source| registry.age_limit.days_left(source.list_date, self.today));
         let is_fresh = days_remaining.is_some_and(|days| days >= 0);
         self.has_federal_coverage |=
             is_fresh && registry.kind == RegistryKind::Federal && registry.coverage.jurisdiction.is_some();
@@ -223,7 +223,7 @@ impl<'a> CoverageCheck<'a> {
         if source.list_date > self.today {
             return Some(ListFault::Future { list_date: source.list_date });
         }
-        let days = source.age_days(self.today) - i64::from(registry.max_age_days);
+        let days = -registry.age_limit.days_left(source.list_date, self.today);
         (days > 0).then_some(ListFault::Stale { list_date: source.list_date, days })
     }
 

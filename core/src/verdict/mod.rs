@@ -118,6 +118,8 @@ pub struct Evaluation {
     pub evidence: Vec<Evidence>,
     /// The ID and basis of the first exemption that overrides a listing.
     pub exemption: Option<(RequestId, Basis)>,
+    /// Whether written consent made up for a state's list that would otherwise have been needed.
+    pub has_consent_instead_of_list: bool,
     /// The required lists that prevent CLEAR because they do not cover the number or are too old.
     pub missing: Vec<MissingList>,
     /// Circumstances behind the verdict that a client might not expect, such as a waiver.
@@ -221,7 +223,9 @@ pub fn evaluate(number: PhoneNumber, matches: &Matches, view: &View, call: &Call
         [false, true].map(|is_informational| consent(&exemptions, is_informational, tenant, now));
     let relationships = exemptions.iter().filter_map(|exemption| active_relationship(exemption, tenant, now)).collect();
     let relies_on_relationship = exemption.is_some() && consent < Consent::Written;
-    let state_facts = StateFacts::new(number, (view, tenant), relationships, relies_on_relationship, now.today);
+    let written_until_ms = (consent == Consent::Written).then(|| consent_until_ms.unwrap_or(u64::MAX));
+    let state_facts =
+        StateFacts::new(number, (view, tenant), relationships, relies_on_relationship, written_until_ms, now.today);
     let (line_type, landline_days) = LineType::for_number(number, &matches.lists, view, tenant, now.today);
     listings.sort_by_key(|(reason, _)| *reason);
     let mut reasons: Vec<Reason> = listings.iter().filter(|(_, e)| !e.overridden).map(|(reason, _)| *reason).collect();
@@ -253,7 +257,7 @@ pub fn evaluate(number: PhoneNumber, matches: &Matches, view: &View, call: &Call
     }
     let expiry_ms = |days_remaining: Option<i64>| days_remaining.map(|days| now.midnight_ms(days + 1));
     let mut valid_until_ms = earlier(expiry_ms(coverage.days_remaining), exempt_until_ms);
-    if tenant.options.policies.consent == PolicyMode::Enforce {
+    if tenant.options.policies.may_enforce_consent() {
         valid_until_ms = [valid_until_ms, consent_until_ms, informational_until_ms, expiry_ms(landline_days)]
             .into_iter()
             .flatten()
@@ -266,6 +270,14 @@ pub fn evaluate(number: PhoneNumber, matches: &Matches, view: &View, call: &Call
     let (mut uncovered, waivers) = coverage.finish();
     uncovered.retain(|list| missing.iter().all(|existing| existing.registry != list.registry));
     missing.extend(uncovered);
+    // Written consent would override a state's listing, so that list cannot matter.
+    let is_needless =
+        |list: &MissingList| consent == Consent::Written && list.kind == RegistryKind::State && !list.required;
+    let has_consent_instead_of_list = missing.iter().any(is_needless);
+    if has_consent_instead_of_list {
+        missing.retain(|list| !is_needless(list));
+        valid_until_ms = earlier(valid_until_ms, consent_until_ms);
+    }
     // A cluster that awaits its restore rejects lists, so advice to load one would mislead.
     if view.restore_unconfirmed && view.versions().next().is_none() {
         missing.clear();
@@ -289,7 +301,7 @@ pub fn evaluate(number: PhoneNumber, matches: &Matches, view: &View, call: &Call
         }
     }
     let valid_until_ms = valid_until_ms.filter(|_| verdict == Verdict::Clear);
-    finish(Evaluation { verdict, evidence, missing, notes, valid_until_ms, ..base })
+    finish(Evaluation { verdict, evidence, missing, notes, valid_until_ms, has_consent_instead_of_list, ..base })
 }
 
 /// Returns the tenant's opt-outs that apply to this call.
@@ -447,6 +459,7 @@ impl Evaluation {
             reasons: Vec::new(),
             evidence: Vec::new(),
             exemption: None,
+            has_consent_instead_of_list: false,
             missing: Vec::new(),
             notes: Vec::new(),
             valid_until_ms: None,

@@ -161,7 +161,7 @@ fn a_stale_state_list_that_covers_the_number_makes_it_unknown() {
     let mut view = view();
     view.registries.push(registry(STATE, RegistryKind::State, Some(one_area("201", date(2026, 10, 1)))));
     assert_eq!(check_number("2015550155", &no_matches(), &view, TODAY).verdict, Verdict::Unknown(Cause::Stale));
-    view.registries[3].max_age_days = 60;
+    view.registries[3].age_limit.max_age_days = 60;
     assert_eq!(check_number("2015550155", &no_matches(), &view, TODAY).verdict, Verdict::Clear);
 }
 
@@ -266,7 +266,7 @@ fn required_lists_must_cover_the_number_and_be_current() {
     let elsewhere = AreaSet::Only(BTreeSet::from([area("202")]));
     assert_eq!(requires(true, &[(RegistryId(50), elsewhere)]), Verdict::Clear);
     // An expired partner list matters only if the tenant requires it.
-    view.registries[3].max_age_days = 5;
+    view.registries[3].age_limit.max_age_days = 5;
     let mut requires = |registries: &[(RegistryId, AreaSet)]| {
         let requires =
             RequiredCoverage { registries: registries.iter().cloned().collect(), ..RequiredCoverage::default() };

@@ -22,6 +22,7 @@ pub fn removal() -> Removal {
         removed_by: "agent".into(),
         removed_ms: 6,
         undo: Default::default(),
+        opted_in_ms: None,
     }
 }
 

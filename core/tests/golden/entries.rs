@@ -60,6 +60,7 @@ pub fn suppression() -> Suppression {
         verified_ms: 1_800_000_000_001,
         details: details.encode_to_vec(),
         import: None,
+        repeats: None,
     }
 }
 

@@ -72,6 +72,7 @@ fn settings() -> Settings {
         subscription: Default::default(),
         enabled: true,
         max_age_days: 31,
+        grace_days: 0,
         keep_versions: 3,
         guard: ChangeLimits { shrink_percent: Some(10), growth_percent: None },
         exemption_months: RelationshipMonths { purchase: 12, inquiry: 3 },

@@ -218,6 +218,7 @@ async fn rejected_write_is_not_applied() {
         removed_by: String::new(),
         removed_ms: 0,
         undo: Default::default(),
+        opted_in_ms: None,
     };
     let (registry, tenant) = (RegistryId(2), TenantId(1));
     let large = ShardCommand::Unsuppress { request, number, registry, tenant, entries, removal };

@@ -271,9 +271,18 @@ impl<'d, 't> EntryWriter<'d, 't> {
         verified_ms: u64,
     ) -> Result<(), ShardError> {
         self.audit(entry_key.tenant, entry_key.number, Some(entry_key.id), || JournalEvent::Verified);
+        self.update_and_log(entry_key, &before, &Suppression { verified_ms, ..before.clone() })
+    }
+
+    /// Changes the verification time or the repeats of an active suppression.
+    pub fn update_and_log(
+        &mut self,
+        entry_key: SuppressionKey,
+        before: &Suppression,
+        after: &Suppression,
+    ) -> Result<(), ShardError> {
         self.log_change(ChangeKind::Active, EntryKey::Suppression(entry_key));
-        let after = Suppression { verified_ms, ..before.clone() };
-        self.update_suppression(entry_key, &before, &after)
+        self.update_suppression(entry_key, before, after)
     }
 
     /// Replaces the details of an active suppression.

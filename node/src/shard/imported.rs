@@ -8,6 +8,7 @@ use std::ops::ControlFlow;
 use dnc_core::base::ids::{RequestId, TenantId};
 use dnc_core::codec;
 use dnc_core::number::PhoneNumber;
+use dnc_core::optouts::suppression::Suppression;
 use dnc_core::shard::query::QueryResponse;
 use dnc_core::shard::record::Table;
 
@@ -26,10 +27,11 @@ pub fn page(
     table: Table,
     from: Option<PhoneNumber>,
 ) -> Result<QueryResponse, ShardError> {
+    let carries = |entry: &Suppression| entry.import == Some(import) || entry.is_repeated_by(import);
     let ([letter], import, view) = (keys::table(table), Some(import), loaded.state.read_view());
     let has_active_opt_out = |number| {
         loaded.suppression_keys(number, tenant, None).into_iter().try_fold(false, |found, key| {
-            read_suppression(&loaded.state, key).map(|entry| found || entry.is_some_and(|entry| entry.import == import))
+            read_suppression(&loaded.state, key).map(|entry| found || entry.as_ref().is_some_and(carries))
         })
     };
     let prefix = keys::index(letter, tenant, None);
@@ -45,11 +47,11 @@ pub fn page(
         }
         scanned += 1;
         let is_affected = match table {
-            Table::Active => decode_suppression(key, value, |key| view.get(key))?.1.import == import,
+            Table::Active => carries(&decode_suppression(key, value, |key| view.get(key))?.1),
             Table::Removed => {
                 let (opt_out, removal): RemovedSuppression = codec::decode_stored(value)?;
                 // Skip the numbers that the scan of active opt-outs returns, so that none is counted twice.
-                opt_out.import == import && !removal.is_undone() && !has_active_opt_out(number)?
+                carries(&opt_out) && !removal.is_undone() && !has_active_opt_out(number)?
             }
             Table::Exemptions => match codec::decode_stored::<StoredExemption>(value)? {
                 (exemption, None) => exemption.import == import,

@@ -55,7 +55,7 @@ fn check_details<M: Message + Default>(bytes: &[u8]) -> Result<(), ShardRejectio
 
 /// Checks the length of a removal's text fields.
 pub fn check_removal(removal: &Removal) -> Result<(), ShardRejection> {
-    let Removal { request: _, reason, removed_by, removed_ms: _, undo } = removal;
+    let Removal { request: _, reason, removed_by, removed_ms: _, undo, opted_in_ms: _ } = removal;
     if matches!(undo, UndoState::Restorable { listed_by, .. } if listed_by.len() > MAX_LISTINGS) {
         return Err(ShardRejection::TooLarge);
     }
@@ -171,6 +171,7 @@ mod tests {
             removed_by: longest_text(),
             removed_ms: u64::MAX,
             undo: UndoState::Final,
+            opted_in_ms: None,
         }
     }
 

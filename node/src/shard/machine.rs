@@ -45,7 +45,9 @@ impl StateMachine for Shard {
     fn appended(&self, position: LogPosition, command: &[u8]) {
         let pending = match codec::decode_stored(command).map(|command: ShardCommand| command.into_parts().1) {
             Ok(ShardCommand::Suppress(addition)) => vec![addition_effect(&addition)],
-            Ok(ShardCommand::SuppressMany { additions, .. }) => additions.iter().map(addition_effect).collect(),
+            Ok(ShardCommand::SuppressMany { additions, .. } | ShardCommand::SuppressRows { additions, .. }) => {
+                additions.iter().map(addition_effect).collect()
+            }
             Ok(ShardCommand::Restore { records }) => records.iter().filter_map(restore_effect).collect(),
             Ok(ShardCommand::Revoke { number, tenant, .. }) => vec![(number, PendingEffect::Revoked(tenant))],
             Ok(ShardCommand::RevokeMany { tenant, exemptions, .. }) => {

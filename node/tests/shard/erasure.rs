@@ -135,6 +135,7 @@ async fn ended_entries_stay_ended_after_erasure() {
         removed_by: "Ann".into(),
         removed_ms: JULY_MS,
         undo: Default::default(),
+        opted_in_ms: None,
     };
     let ShardCommand::Revoke { request, number, tenant, exemptions: ids, .. } = revoke(1, 4, &[3]) else { panic!() };
     replica.write(ShardCommand::Revoke { request, number, tenant, exemptions: ids, removal: manual }).await;
@@ -174,6 +175,7 @@ async fn revoking_erased_exemption_ends_its_replacement() {
         removed_by: "Ann".into(),
         removed_ms: 9,
         undo: Default::default(),
+        opted_in_ms: None,
     };
     let targets = vec![(number(1), RequestId(1))];
     replica.write(ShardCommand::RevokeMany { tenant: TENANT, exemptions: targets, removal: omitted }).await;

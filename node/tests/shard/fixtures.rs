@@ -80,6 +80,7 @@ pub fn removal(request: u128, removed_ms: u64) -> Removal {
         removed_by: "agent".into(),
         removed_ms,
         undo: Default::default(),
+        opted_in_ms: None,
     }
 }
 

@@ -227,6 +227,8 @@ impl Model {
             | ShardCommand::Attributed { .. }
             | ShardCommand::Level5(_)
             | ShardCommand::Level6(_)
+            | ShardCommand::Level7(_)
+            | ShardCommand::SuppressRows { .. }
             | ShardCommand::Undo(_)
             | ShardCommand::PutJob { .. }
             | ShardCommand::AppendAudit { .. }
@@ -275,6 +277,7 @@ impl Model {
                         removed_by: details.added_by.clone(),
                         removed_ms: suppression.added_ms.max(exemption.granted_ms),
                         undo: Default::default(),
+                        opted_in_ms: None,
                     });
                 }
             }
@@ -339,6 +342,7 @@ impl Model {
             removed_by: String::new(),
             removed_ms: now_ms,
             undo: Default::default(),
+            opted_in_ms: None,
         };
         for (_, number, kind, registry, tenant, id) in &due {
             if *kind == 0 {

@@ -18,6 +18,8 @@ pub struct RegistrySettings {
     enabled: bool,
     /// The maximum list age at the time of a call, in days.
     max_age_days: u32,
+    /// The days after the end of its calendar quarter for which a state's list stays current.
+    grace_days: u32,
     /// How many complete versions to keep, including the active one.
     keep_versions: u32,
     guard: Guard,
@@ -114,6 +116,10 @@ pub struct RegistryBody {
     /// The maximum list age at the time of a call, in days (default: 31, unless the state has its own).
     #[schema(minimum = 1, maximum = 366)]
     max_age_days: Option<u32>,
+    /// For a state's quarterly list, the days after the end of its calendar quarter for which it stays current (default:
+    /// 0, unless the state has its own).
+    #[schema(maximum = 90)]
+    grace_days: Option<u32>,
     /// How many complete versions to keep, including the active one (default: 3).
     #[schema(minimum = 1, maximum = 20)]
     keep_versions: Option<u32>,
@@ -282,6 +288,7 @@ impl From<v1::RegistrySettings> for RegistrySettings {
             jurisdiction: settings.jurisdiction.unwrap_or_default(),
             enabled: settings.enabled.unwrap_or_default(),
             max_age_days: or_zero(settings.max_age_days),
+            grace_days: or_zero(settings.grace_days),
             keep_versions: or_zero(settings.keep_versions),
             guard: Guard {
                 shrink_percent: settings.shrink.and_then(|percent| percent.limit),
@@ -322,6 +329,7 @@ impl From<RegistryBody> for v1::RegistrySettings {
             jurisdiction: body.jurisdiction,
             enabled: body.enabled,
             max_age_days: body.max_age_days,
+            grace_days: body.grace_days,
             keep_versions: body.keep_versions,
             shrink: body.guard.shrink_percent.map(percent),
             growth: body.guard.growth_percent.map(percent),

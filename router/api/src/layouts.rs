@@ -156,18 +156,36 @@ pub fn to_proto(layout: Layout) -> v1::SavedLayout {
         time_zone,
         dial_prefix,
         basis,
+        dispositions: layout
+            .dispositions
+            .into_iter()
+            .map(|(value, meaning)| (value, meaning.as_str().into()))
+            .collect(),
     };
     v1::SavedLayout { name: layout.name, layout: Some(message) }
 }
 
 pub fn from_proto(name: String, layout: v1::Layout) -> std::result::Result<Layout, InvalidField> {
-    let v1::Layout { kind, header_row, columns, filters, time_format, time_zone, dial_prefix, basis, default_country } =
-        layout;
+    let v1::Layout {
+        kind,
+        header_row,
+        columns,
+        filters,
+        time_format,
+        time_zone,
+        dial_prefix,
+        basis,
+        default_country,
+        dispositions,
+    } = layout;
     let kind = parse_kind(&kind)?;
     let column = |column: v1::LayoutColumn| {
         let field = Field::parse(kind, &column.field)
             .map_err(|error: Diagnostic| InvalidField::new("columns", error.message))?;
         Ok(Column { name: column.name, field, phone_column: (column.phone_column as usize).checked_sub(1) })
+    };
+    let meaning = |(value, meaning): (String, String)| {
+        meaning.parse().map(|meaning| (value, meaning)).map_err(|error: &str| InvalidField::new("dispositions", error))
     };
     let filter = |text: &String| text.parse().map_err(|error: &str| InvalidField::new("filters", error));
     Ok(Layout {
@@ -178,5 +196,6 @@ pub fn from_proto(name: String, layout: v1::Layout) -> std::result::Result<Layou
         filters: filters.iter().map(filter).collect::<std::result::Result<_, _>>()?,
         formats: ValueFormats { time_format, time_zone, dial_prefix, basis },
         default_country: parse_country(default_country)?,
+        dispositions: dispositions.into_iter().map(meaning).collect::<std::result::Result<_, _>>()?,
     })
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dnc_core::base::ids::{RegistryId, ShardId, VersionId};
-use dnc_core::base::release::{LEVEL_5, LEVEL_6};
+use dnc_core::base::release::{LEVEL_5, LEVEL_6, LEVEL_7};
 use dnc_core::catalog::{Catalog, CatalogRejection, Change, Decision, Fence};
 use dnc_core::number::PhoneNumber;
 use dnc_core::shard::command::{Attribution, ShardCommand, ShardReply};
@@ -166,7 +166,8 @@ impl Cluster for ClusterClient {
             // The wrapper selects the rules of a feature level, such as per-tenant request IDs. Older replicas cannot
             // decode it.
             let command = match snapshot.catalog.level {
-                LEVEL_6.. => ShardCommand::Level6(Box::new(attributed)),
+                LEVEL_7.. => ShardCommand::Level7(Box::new(attributed)),
+                LEVEL_6 => ShardCommand::Level6(Box::new(attributed)),
                 LEVEL_5 => ShardCommand::Level5(Box::new(attributed)),
                 _ => attributed,
             };

@@ -1,6 +1,6 @@
 // Undoing an import or one opt-out: a dry run, then a dialog with its effect that asks for a reason.
 
-import { explained, notesOf } from './advice.js';
+import { explained, is, notesOf } from './advice.js';
 import { call } from './api.js';
 import { phone, some } from './format.js';
 import { may, recordedName } from './session.js';
@@ -25,7 +25,7 @@ function effect(it) {
   return [
     `The undo ${acts.filter(Boolean).join(' and ') || `${changes} nothing`}.`,
     it.opt_outs_kept &&
-      `${some(it.opt_outs_kept, 'opt-out stays', 'opt-outs stay')} because of a later request or verification.`,
+      `${some(it.opt_outs_kept, 'opt-out stays', 'opt-outs stay')} because of another import, a later request or a verification.`,
     it.still_opted_out && `${some(it.still_opted_out, 'number stays', 'numbers stay')} on your internal DNC list.`,
     it.exemptions_not_restored && `${ended(it.exemptions_not_restored)} for another reason, such as a revocation.`,
     it.exemptions_uncertain && `${ended(it.exemptions_uncertain)} until you import your current customer file again.`,
@@ -40,9 +40,10 @@ function effect(it) {
  * @param {() => void} [done]
  */
 async function undo(change, title, send, done) {
-  let preview = '';
+  let [preview, keepsOptOuts] = ['', false];
   await change.run(async () => {
-    preview = effect(await send({ json: { dry_run: true }, readOnly: true }));
+    const result = await send({ json: { dry_run: true }, readOnly: true });
+    [preview, keepsOptOuts] = [effect(result), notesOf(result).some((it) => is(it, 'opt_outs_stay'))];
   });
   if (!preview) return document.querySelector('.outcome:has(.note)')?.scrollIntoView({ block: 'nearest' });
   const question = {
@@ -50,10 +51,15 @@ async function undo(change, title, send, done) {
     text: `${preview} Use it only for a mistake. The audit log keeps both the mistake and the undo.`,
     action: 'Undo',
     danger: true,
-    fields: [field('Reason for the undo', 'reason', { required: true }), nameField()],
+    fields: [
+      field('Reason for the undo', 'reason', { required: true }),
+      nameField(),
+      keepsOptOuts ? field('Also take back these opt-outs', 'undo_opt_outs', { type: 'checkbox' }) : '',
+    ],
   };
   return change.ask(question, async (fields) => {
-    const result = await send({ json: { reason: fields.reason, undone_by: recordedName(fields) } });
+    const more = fields.undo_opt_outs ? { undo_opt_outs: true } : {};
+    const result = await send({ json: { reason: fields.reason, undone_by: recordedName(fields), ...more } });
     done?.();
     return effect(result);
   });

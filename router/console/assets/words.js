@@ -64,8 +64,8 @@ export const BASES = {
 
 /** @type {Record<string, string>} */
 export const TECHNOLOGIES = {
-  manual: 'Live agent, dialed by hand',
-  autodialer: 'Autodialer',
+  manual: 'Live agent, by hand or from a list',
+  autodialer: 'Autodialer that generates numbers',
   prerecorded: 'Prerecorded message',
   ai_voice: 'AI voice',
 };

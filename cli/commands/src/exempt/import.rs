@@ -59,6 +59,9 @@ pub struct ExemptImportArgs {
     /// Also grant exemptions that an earlier file withdrew or shortened. Without this, restoring one needs a later date.
     #[arg(long, conflicts_with = "withdrawals_only")]
     restore_withdrawn: bool,
+    /// Add no opt-outs for the rows that say not to call.
+    #[arg(long)]
+    no_opt_outs: bool,
     /// Read the file and show what would change, without changing anything.
     #[arg(long)]
     dry_run: bool,
@@ -81,6 +84,7 @@ impl ExemptImportArgs {
             dry_run,
             partial,
             revoke_absent: self.revoke_absent,
+            no_opt_outs: self.no_opt_outs,
             ..Default::default()
         };
         let (format, reject_path) = (self.client_args.output, self.rejects.as_deref());

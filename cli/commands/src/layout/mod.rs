@@ -1,5 +1,6 @@
 //! `dnc layout`: saves, shows and deletes layouts, which say what the columns of a file mean.
 
+pub mod dispositions;
 mod flags;
 
 use std::path::PathBuf;

@@ -1,6 +1,7 @@
 //! `dnc policy`: manages the calling hours, consent, state rules and attempt limits: their settings, rules and closures
 //! (blackout periods in which no calls are allowed). A `place` is a jurisdiction: a state or country.
 
+mod law;
 mod show;
 
 use std::process::ExitCode;
@@ -31,7 +32,8 @@ pub struct CallKindArgs {
     /// marketing or informational.
     #[arg(long, value_name = "NAME", default_value = "")]
     purpose: String,
-    /// manual, autodialer, prerecorded or ai_voice.
+    /// manual, autodialer, prerecorded or ai_voice. An autodialer uses a random or sequential number generator, and
+    /// needs consent for every cell phone. A live agent on a dialer that only calls from your list is usually manual.
     #[arg(long, value_name = "NAME", default_value = "")]
     technology: String,
 }
@@ -78,6 +80,12 @@ enum Command {
         #[command(flatten)]
         client_args: ClientArgs,
     },
+    /// Print the law table, to edit and import.
+    Export(law::ExportArgs),
+    /// Replace the law table of all tenants. Shows the changes, and asks before it allows more calls.
+    Import(law::ImportArgs),
+    /// Restore the law table that the latest import replaced.
+    UndoImport(law::ChangeArgs),
     /// Record that you do not need a state's own DNC list, so that state rules allow calls without it.
     Waive {
         /// State, such as TX.
@@ -102,6 +110,9 @@ enum Command {
         /// Mode for consent.
         #[arg(long, value_name = "MODE", group = "modes", value_parser = ["off", "report", "enforce"])]
         consent: Option<String>,
+        /// Enforce consent, although its mode is report, for a request that names a prerecorded or AI voice.
+        #[arg(long, value_name = "true|false", group = "modes")]
+        enforce_recorded_voice: Option<bool>,
         /// Mode for state rules: the states' own lists, and their shorter business relationships.
         #[arg(long, value_name = "MODE", group = "modes", value_parser = ["off", "report", "enforce"])]
         state_rules: Option<String>,
@@ -251,6 +262,9 @@ pub fn run(args: PolicyArgs) -> crate::CommandFuture {
                 state.into_iter().for_each(|state| show::keep_state(&mut policies, state));
                 return print(&client_args, &policies, if state.is_some() { show::state_rules } else { show::rules });
             }
+            Command::Export(args) => return law::export(args).await.map(|()| ExitCode::SUCCESS),
+            Command::Import(args) => return law::import(args).await.map(|()| ExitCode::SUCCESS),
+            Command::UndoImport(args) => return law::undo(args).await.map(|()| ExitCode::SUCCESS),
             Command::Waive { state, reason: Some(reason), client_args, .. } => {
                 (PoliciesPatch { add_state_waivers: vec![v1::StateWaiver { state, reason }], ..empty }, client_args)
             }
@@ -260,10 +274,11 @@ pub fn run(args: PolicyArgs) -> crate::CommandFuture {
             Command::Holidays(client_args) => {
                 return print(&client_args, &fetch_policies(&client_args).await?, show::holidays);
             }
-            Command::Set { hours, consent, state_rules, attempts, client_args } => (
+            Command::Set { hours, consent, enforce_recorded_voice, state_rules, attempts, client_args } => (
                 PoliciesPatch {
                     hours: hours.unwrap_or_default(),
                     consent: consent.unwrap_or_default(),
+                    enforce_recorded_voice,
                     state_rules: state_rules.unwrap_or_default(),
                     attempts: attempts.unwrap_or_default(),
                     ..empty
@@ -379,9 +394,13 @@ pub fn run(args: PolicyArgs) -> crate::CommandFuture {
             let has_state_rules = !fetch_policies(&client_args).await?.state_rules.is_empty();
             ensure!(has_state_rules, "this router has no state rules or attempt limits; upgrade the cluster first");
         }
-        let accepts_gap = patch.accept_attempt_gap;
+        let (accepts_gap, enforces_voice) = (patch.accept_attempt_gap, patch.enforce_recorded_voice == Some(true));
         let send = async |client: &Client| client.patch_policies(patch).await;
         let policies = call(&client_args, "failed to change the policies", send).await?;
+        ensure!(
+            policies.enforce_recorded_voice || !enforces_voice,
+            "this router cannot enforce consent for recorded voices alone; upgrade the cluster first"
+        );
         if accepts_gap {
             output::warning("lost attempts no longer block calls; they count only if you import their call logs");
         }

@@ -11,7 +11,11 @@ use crate::{hours, output};
 pub fn settings(policies: &Policies) -> Result<()> {
     output::fields([
         ("calling hours", policies.hours.clone()),
-        ("consent", policies.consent.clone()),
+        ("consent", {
+            let is_partial = policies.enforce_recorded_voice && policies.consent == "report";
+            let more = if is_partial { ", but enforce if a request names a prerecorded or AI voice" } else { "" };
+            format!("{}{more}", policies.consent)
+        }),
         ("state rules", policies.state_rules.clone()),
         ("attempts", policies.attempts.clone()),
         ("rules", policies.version.clone()),

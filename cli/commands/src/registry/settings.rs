@@ -36,6 +36,9 @@ pub struct SettingFlags {
     /// Maximum age of a list at the time of a call, 1 to 366 days (default: 31, or the state's default).
     #[arg(long, value_name = "N")]
     max_age_days: Option<u32>,
+    /// Days after the end of its calendar quarter for which a state's list stays current (default: the state's).
+    #[arg(long, value_name = "N")]
+    grace_days: Option<u32>,
     /// Number of complete versions to keep, including the active one: 1 to 20 (default: 3).
     #[arg(long, value_name = "N")]
     keep_versions: Option<u32>,
@@ -160,6 +163,7 @@ impl SettingFlags {
             jurisdiction: self.jurisdiction,
             enabled: self.enabled,
             max_age_days: self.max_age_days,
+            grace_days: self.grace_days,
             keep_versions: self.keep_versions,
             shrink: self.max_shrink,
             growth: self.max_growth,

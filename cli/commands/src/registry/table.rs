@@ -52,7 +52,11 @@ pub fn print_details(registry: &Registry) -> Result<()> {
             "guard",
             format!("max shrink {}, max growth {}", format_limit(settings.shrink), format_limit(settings.growth)),
         ),
-        ("max list age", with_source(format!("{} days", number(settings.max_age_days)), &registry.max_age_source)),
+        ("max list age", {
+            let grace = settings.grace_days.filter(|days| *days > 0);
+            let grace = grace.map(|days| format!(", or until {days} days after its quarter")).unwrap_or_default();
+            with_source(format!("{} days{grace}", number(settings.max_age_days)), &registry.max_age_source)
+        }),
         ("EBR period", {
             let (purchase, inquiry) = (number(settings.purchase_months), number(settings.inquiry_months));
             with_source(

@@ -34,6 +34,9 @@ fn print_dry_run_text(scan: &ScanReport, tally: &UploadTally, is_removal: bool) 
         Some(effect) => {
             let [added, ended] = [effect.applied, effect.exemptions_ended].map(thousands);
             output::line(format_args!("would add {added} opt-outs and end {ended} exemptions"))?;
+            if effect.unchanged > 0 {
+                output::line(format_args!("{} are already on the list", thousands(effect.unchanged)))?;
+            }
             if effect.rejected > 0 {
                 output::line(format_args!(
                     "{} would be rejected; if this file added them before and they were removed, save it again to add them again",
@@ -67,7 +70,7 @@ pub fn print(tally: &UploadTally, numbers: u64, upload_id: Uuid, is_removal: boo
         "not_acknowledged": tally.unacknowledged(),
         "refused": tally.rejected, "not_done": tally.not_applied, "unknown": tally.unknown, "numbers": numbers,
         "removed": tally.removed, "kept": tally.kept, "lines": lines, "exemptions_ended": tally.exemptions_ended,
-        "import_id": tally.import_id, "layout_name": tally.layout_name,
+        "repeated": tally.repeated, "import_id": tally.import_id, "layout_name": tally.layout_name,
     });
     format.print(&document, |_| {
         for failure in &tally.failures {
@@ -85,7 +88,10 @@ fn totals(tally: &UploadTally, numbers: u64, is_removal: bool) -> Vec<String> {
         (tally.unknown, format!("may have been {verb}: no response in time")),
     ];
     let of_total = if numbers > tally.acknowledged { format!(" of {}", thousands(numbers)) } else { String::new() };
-    let mut last = format!("{}{of_total} numbers {verb}", thousands(tally.acknowledged));
+    let mut last = format!("{}{of_total} numbers {verb}", thousands(tally.acknowledged - tally.repeated));
+    if tally.repeated > 0 {
+        last += &format!("; {} were already on the list", thousands(tally.repeated));
+    }
     if is_removal {
         last +=
             &format!(": {} entries removed, {} newer entries kept", thousands(tally.removed), thousands(tally.kept));

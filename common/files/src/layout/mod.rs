@@ -6,6 +6,7 @@
 
 mod calls;
 mod choices;
+mod dispositions;
 mod exemptions;
 mod field;
 mod inspection;
@@ -17,10 +18,13 @@ mod sample;
 mod saved;
 pub(crate) mod vocabulary;
 
+use std::collections::BTreeMap;
+
 use dnc_diagnostic::{Diagnostic, reason};
 use serde::{Deserialize, Serialize};
 
 pub use self::choices::{ColumnMapping, LayoutChoices, RowFilter, plain_name};
+pub use self::dispositions::{DISPOSITIONS_LAYOUT, DispositionMeaning, Dispositions};
 pub use self::field::Field;
 pub use self::inspection::{Inspection, inspect};
 pub(crate) use self::proposal::{Proposal, propose};
@@ -46,6 +50,9 @@ pub struct Layout {
     pub formats: ValueFormats,
     /// The calling code of numbers that have none.
     pub default_country: u16,
+    /// For call logs: what unknown dispositions mean. A layout may have only these, and no columns.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub dispositions: BTreeMap<String, DispositionMeaning>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -156,6 +163,19 @@ impl Layout {
     /// Fails unless a table can be read with this layout.
     pub fn validate(&self) -> Result<(), Diagnostic> {
         let invalid = |message: String| reason!("invalid_layout").message(message);
+        for (value, meaning) in &self.dispositions {
+            if self.kind != FileKind::Calls || plain_name(value).is_empty() || has_many_digits(value) {
+                return Err(invalid(
+                    "only a call log has dispositions, and none can be empty or a phone number".into(),
+                ));
+            }
+            if *meaning != DispositionMeaning::DoNotCall && crate::is_stop_disposition(value) {
+                return Err(invalid(format!("the disposition {value:?} says not to call, and can mean nothing else")));
+            }
+        }
+        if self.columns.is_empty() && !self.dispositions.is_empty() {
+            return Ok(());
+        }
         let phones = self.indexes(Field::PhoneNumber);
         for (index, Column { field, phone_column, .. }) in self.columns.iter().enumerate() {
             if field.label(self.kind).is_none() || matches!(field, Field::Undecided | Field::Action) {

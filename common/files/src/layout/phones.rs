@@ -354,7 +354,13 @@ fn finish_leads(proposal: &mut Proposal, options: &Options) -> Result<(), Diagno
             .extend((flags.is_empty() && notes.is_empty()).then(|| "a table has no do-not-call column".into()));
         proposal.set_all(if flags.is_empty() { &notes } else { &[] }, Status);
     }
-    if is_requested || flags.iter().any(|index| proposal.is_chosen[*index]) {
+    // A column that is plainly named so applies by default.
+    let explicit = proposal.guessed(|field, sample| {
+        matches!(field, DoNotCall | DoNotCallMark)
+            && (sample.name.has(&names.do_not_call) || sample.name.has(&names.dnc))
+            && !(sample.name.has(&names.scrub_output) || sample.name.has(&VOCABULARY.values.public_list))
+    });
+    if is_requested || !explicit.is_empty() || flags.iter().any(|index| proposal.is_chosen[*index]) {
         let texts = if proposal.layout.select(Field::is_flag).is_empty() {
             [&flags[..], &notes].concat()
         } else {
@@ -363,7 +369,7 @@ fn finish_leads(proposal: &mut Proposal, options: &Options) -> Result<(), Diagno
         proposal.warn(&texts, keyword_warning);
         notes.clear();
     }
-    flags.retain(|index| !proposal.is_chosen[*index] && !is_requested);
+    flags.retain(|index| !proposal.is_chosen[*index] && !is_requested && !explicit.contains(index));
     let mut unfiltered = proposal.guessed(|_, _| true);
     unfiltered.retain(|index| flags.contains(index) || (notes.contains(index) && has_marks(&proposal.samples[*index])));
     proposal.warn(&unfiltered, |columns| {

@@ -48,6 +48,7 @@ pub(super) fn base_layout(options: &Options, saved: &Layout) -> Layout {
         }
     }
     Layout {
+        dispositions: Default::default(),
         name: saved.name.clone(),
         kind: options.kind,
         filters: [saved.filters.clone(), filters].concat(),

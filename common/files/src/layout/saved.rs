@@ -14,7 +14,8 @@ pub const NO_SAVED_LAYOUT: &str = "none";
 
 /// Returns `None` if detection alone decides the layout.
 pub(super) fn propose(head: &[u8], options: &Options) -> Result<Option<Proposal>, Diagnostic> {
-    let mut saved = options.layout.saved.iter().filter(|layout| layout.kind == options.kind);
+    let mut saved =
+        options.layout.saved.iter().filter(|layout| layout.kind == options.kind && !layout.columns.is_empty());
     match options.layout.name.as_str() {
         NO_SAVED_LAYOUT => Ok(None),
         "" => {

@@ -3,7 +3,7 @@
 use super::selection::RowRules;
 use crate::layout::vocabulary::{Phrase, VOCABULARY};
 use crate::rows::split::Splitter;
-use crate::{Field, TimeParser, is_placeholder_date, is_stop_disposition, text_of};
+use crate::{DispositionMeaning, Field, TimeParser, is_placeholder_date, is_stop_disposition, text_of};
 
 #[derive(Default)]
 pub struct CallRemarks {
@@ -11,6 +11,8 @@ pub struct CallRemarks {
     pub stop_columns: Vec<usize>,
     /// Whether the row has text that only a person can interpret, or a request in an ignored column.
     pub has_unread_note: bool,
+    /// The column of a disposition that is not known.
+    pub unknown_disposition: Option<usize>,
     pub automation: Option<Automation>,
     /// Whether the row has a column that only a text message has.
     pub is_text: bool,
@@ -40,7 +42,7 @@ impl Automation {
 impl RowRules {
     pub(super) fn call_remarks(&self, cells: &Splitter) -> CallRemarks {
         let (mut columns, mut has_note, values) = (Vec::new(), false, &VOCABULARY.values);
-        let (mut automation, mut wrong_number_column) = (None, None);
+        let (mut automation, mut wrong_number_column, mut unknown_disposition) = (None, None, None);
         for &index in self.objecting.iter().chain(&self.ignored).filter(|&&index| !cells.cell(index).is_empty()) {
             let (cell, stop_answer) = (text_of(cells.cell(index)), self.stop_answers[index]);
             let phrase = Phrase::new(&cell);
@@ -49,6 +51,13 @@ impl RowRules {
             automation = automation.max(Automation::of(&phrase).filter(|_| is_read));
             wrong_number_column =
                 wrong_number_column.or((is_read && phrase.has(&values.wrong_number)).then_some(index));
+            if let Some(meaning) = (field == Field::Disposition).then(|| self.dispositions.meaning(&cell)).flatten() {
+                columns.extend((meaning == DispositionMeaning::DoNotCall).then_some(index));
+                wrong_number_column =
+                    wrong_number_column.or((meaning == DispositionMeaning::WrongNumber).then_some(index));
+                has_note |= meaning == DispositionMeaning::DoNotCall;
+                continue;
+            }
             // Nearly all cells end here, before the slower search for keywords.
             if stop_answer.is_none() && cell.is_ascii() && phrase.is_routine() {
                 continue;
@@ -65,6 +74,7 @@ impl RowRules {
                 && !["", "-"].contains(&cell.trim())
                 && !(phrase.has(&values.placeholder) || phrase.opts_in() || is_placeholder_date(&cell));
             has_note |= is_unclear_flag || matches!(field, Field::FreeText | Field::Disposition);
+            unknown_disposition = unknown_disposition.or((field == Field::Disposition).then_some(index));
         }
         // If the direction is unknown, the request may be the caller's.
         let is_party_unclear = || {
@@ -73,6 +83,14 @@ impl RowRules {
         };
         let has_unread_note = has_note && (columns.is_empty() || is_party_unclear());
         let is_text = self.text_columns.iter().any(|&index| !matches!(cells.cell(index), b"" | b"0"));
-        CallRemarks { is_text, has_unread_note, stop_columns: columns, automation, wrong_number_column }
+        let unknown_disposition = unknown_disposition.filter(|_| columns.is_empty());
+        CallRemarks {
+            is_text,
+            has_unread_note,
+            unknown_disposition,
+            stop_columns: columns,
+            automation,
+            wrong_number_column,
+        }
     }
 }

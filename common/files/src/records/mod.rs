@@ -131,10 +131,7 @@ fn objected_numbers(
 ) -> Result<HashSet<PhoneNumber>, ListFileError> {
     let (mut numbers, mut is_done, mut can_object) = (HashSet::new(), false, None);
     let choices = &options.layout;
-    let may_have_flags = choices.applies_flags
-        || !choices.columns.is_empty()
-        || choices.saved.iter().any(|saved| saved.kind == FileKind::Leads);
-    if !(options.kind.allows_calls() || (options.kind == FileKind::Leads && may_have_flags)) {
+    if !(options.kind.allows_calls() || options.kind == FileKind::Leads) {
         return Ok(numbers);
     }
     let read_error = |source| ListFileError::read(&printable_name(name), source);

@@ -8,12 +8,13 @@ use crate::Field::*;
 use crate::cells::{MAX_REMARK_BYTES, PhoneParser, count_digits};
 use crate::layout::vocabulary::{Phrase, Terms, VOCABULARY};
 use crate::rows::split::{self, Splitter};
-use crate::{Field, FileKind, Layout, LeadPhone, LineError, is_placeholder_date, plain_name, text_of};
+use crate::{Dispositions, Field, FileKind, Layout, LeadPhone, LineError, is_placeholder_date, plain_name, text_of};
 
 /// A layout, indexed for speed.
 pub(super) struct RowRules {
     pub layout: Arc<Layout>,
     pub parser: PhoneParser,
+    pub dispositions: Dispositions,
     /// The normalized column names.
     pub names: Vec<String>,
     pub phones: Vec<usize>,
@@ -77,7 +78,7 @@ impl Splitter {
 }
 
 impl RowRules {
-    pub fn new(layout: Layout, parser: PhoneParser) -> Self {
+    pub fn new(layout: Layout, parser: PhoneParser, dispositions: Dispositions) -> Self {
         let is_text = |field| matches!(field, Unused | FreeText | Objection | Status);
         let is_note = |field| matches!(field, NotPhone | Notes | Reason | OptOutDate);
         // An export from dnc has only exemptions that were already accepted.
@@ -158,6 +159,7 @@ impl RowRules {
             objecting: [layout.select(can_object), named(&is_note, &VOCABULARY.names.remark), reasons, texts].concat(),
             layout: Arc::new(layout),
             parser,
+            dispositions,
         }
     }
 

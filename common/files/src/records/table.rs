@@ -96,7 +96,7 @@ impl Table {
         let statuses = layout.select(|field| field == Field::Status && reads_all && layout.filters.is_empty());
         let (delimiter, parser) =
             (header.as_ref().map_or(b',', |header| header.delimiter), layout.phone_parser(options)?);
-        let rules = RowRules::new(layout, parser);
+        let rules = RowRules::new(layout, parser, crate::Dispositions::of(&options.layout.saved));
         Ok(Self {
             header,
             line,

@@ -12,6 +12,7 @@ mod cluster;
 mod events;
 mod feature_level;
 mod keys;
+mod law;
 mod layouts;
 mod moves;
 mod recoveries;
@@ -169,7 +170,9 @@ impl Catalog {
             }
             Change::PatchTenant(patch) => self.patch_tenant(LEVEL_5, *patch),
             Change::ObserveClock { now_ms, confirm } => self.observe_clock(now_ms, confirm),
+            Change::AttestClock { now_ms, .. } => self.attest_clock(now_ms),
             Change::PutUser { user, event } => self.put_user(*user, event),
+            Change::SetLaw { edition, table, is_undo } => self.set_law(edition, table, is_undo),
             Change::SetAlerts { settings } => self.set_alerts(settings),
             Change::SetLayout { tenant, name, layout } => self.set_layout(tenant, name, layout),
             Change::SetWebhook { tenant, name, webhook } => self.set_webhook(tenant, name, *webhook),

@@ -277,6 +277,7 @@ impl Change {
                 | Change::SetAuditPolicy { .. }
                 | Change::SetRollout { .. }
                 | Change::SetLayout { .. }
+                | Change::SetLaw { .. }
                 | Change::SetWebhook { .. }
                 | Change::AddRule(_)
         )

@@ -18,6 +18,7 @@ use crate::catalog::audit::TenantAuditPolicy;
 use crate::catalog::rollout::RolloutStage;
 use crate::catalog::webhook::Webhook;
 use crate::number::area::{Area, AreaSet};
+use crate::policy::LawTables;
 use crate::registry::Registry;
 
 /// The tenant used when a request names none. It is created at cluster bootstrap.
@@ -52,6 +53,9 @@ pub struct Tenant {
     /// The saved file layouts by name, as JSON. Needs feature level 6.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub layouts: BTreeMap<String, String>,
+    /// Only for the default tenant: the law table of all tenants.
+    #[serde(default, skip_serializing_if = "crate::codec::is_default")]
+    pub law_tables: LawTables,
 }
 
 /// A tenant's list subscriptions and coverage requirements.
@@ -88,8 +92,8 @@ pub struct RequiredCoverage {
 impl Tenant {
     /// Creates a tenant at edition 1 with default settings.
     pub fn new(id: TenantId, name: &str, terms: ListTerms) -> Tenant {
-        let (audit, rollout, webhooks, options, layouts) = Default::default();
-        Tenant { id, name: name.into(), terms, edition: 1, audit, rollout, webhooks, options, layouts }
+        let (audit, rollout, webhooks, options, layouts, law_tables) = Default::default();
+        Tenant { id, name: name.into(), terms, edition: 1, audit, rollout, webhooks, options, layouts, law_tables }
     }
 
     /// Returns whether the tenant owns a registry or subscribes to any part of it.

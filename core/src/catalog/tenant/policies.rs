@@ -1,13 +1,22 @@
 //! Resolves a tenant's policy settings and rules.
 
-use super::{DEFAULT_TENANT_ID, TenantOptions};
+use super::{DEFAULT_TENANT_ID, Tenant, TenantOptions, Tenants};
 use crate::base::ids::TenantId;
+use crate::base::release::{LEVEL_6, LEVEL_7};
 use crate::catalog::view::View;
-use crate::policy::{AttemptSettings, CallProfile, PolicySettings, Rulebook};
+use crate::policy::{AttemptSettings, CallProfile, Law, PolicySettings, Rulebook};
 
 impl TenantOptions {
-    /// Whether a policy setting is one that a process below feature level 6 would drop or misread.
-    pub fn has_level_6_policies(&self) -> bool {
+    /// The feature level below which a process would drop or misread a policy setting, or 0 for those of level 5.
+    pub fn policies_level(&self) -> u32 {
+        match () {
+            () if self.policies.enforces_recorded_voice => LEVEL_7,
+            () if self.has_level_6_policies() => LEVEL_6,
+            () => 0,
+        }
+    }
+
+    fn has_level_6_policies(&self) -> bool {
         let PolicySettings { state_rules, waived_states, campaigns, rules, attempts, .. } = &self.policies;
         let mut consent = rules.consent.iter().chain(&self.global_rules.consent);
         !state_rules.is_default()
@@ -47,6 +56,22 @@ impl<'a> Rulebook<'a> {
     pub fn for_tenant(view: &'a View, tenant: TenantId) -> Self {
         let default = view.tenant(DEFAULT_TENANT_ID);
         let own = if tenant == DEFAULT_TENANT_ID { default } else { view.tenant(tenant) };
-        Self::new(default.map(|tenant| &tenant.options.global_rules), own.map(|tenant| &tenant.options.policies.rules))
+        Self::new(
+            law_of(default),
+            default.map(|tenant| &tenant.options.global_rules),
+            own.map(|tenant| &tenant.options.policies.rules),
+        )
     }
+}
+
+impl Tenants {
+    /// The law table that applies to all tenants.
+    pub fn law(&self) -> &Law {
+        law_of(self.get(&DEFAULT_TENANT_ID).map(AsRef::as_ref))
+    }
+}
+
+#[inline]
+fn law_of(default: Option<&Tenant>) -> &Law {
+    Law::or_built_in(default.and_then(|tenant| tenant.law_tables.active.as_ref()))
 }

@@ -16,7 +16,7 @@ use crate::catalog::tenant::{Tenant, Tenants};
 use crate::number::PhoneNumber;
 use crate::policy::RelationshipMonths;
 use crate::registry::rule::RuleSet;
-use crate::registry::{Coverage, Registry, RegistryKind, Settings, SourceFile};
+use crate::registry::{AgeLimit, Coverage, Registry, RegistryKind, Settings, SourceFile};
 
 /// The registries, tenants and rules used to evaluate checks.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
@@ -41,8 +41,7 @@ pub struct ViewRegistry {
     pub kind: RegistryKind,
     /// The owning tenant, or `None` if the registry is shared by all tenants that subscribe to it.
     pub owner: Option<TenantId>,
-    /// The maximum age of a list at the time of a call.
-    pub max_age_days: u16,
+    pub age_limit: AgeLimit,
     /// How long an established business relationship overrides this registry's listings.
     pub exemption_months: RelationshipMonths,
     /// The active list version. `None` if there is none, or if the registry is disabled or retired.
@@ -159,7 +158,7 @@ impl ViewRegistry {
             name: name.into(),
             kind,
             owner: None,
-            max_age_days: settings.max_age_days,
+            age_limit: settings.age_limit(),
             exemption_months: settings.exemption_months,
             active,
             coverage,

@@ -254,6 +254,7 @@ impl From<Suppression> for crate::optouts::suppression::Suppression {
             expires_ms: legacy.expires_ms,
             verified_ms: legacy.verified_ms,
             details: SuppressionDetails { reason, source, added_by, consumer_name, notes, metadata }.encode_to_vec(),
+            repeats: None,
         }
     }
 }

@@ -9,7 +9,7 @@ mod tests;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::base::ids::TenantId;
+use crate::base::ids::{RequestId, TenantId};
 use crate::base::scope_name;
 use crate::catalog::tenant::TenantOptions;
 use crate::number::PhoneNumber;
@@ -19,6 +19,10 @@ use crate::policy::{AttemptRule, CallProfile};
 pub const DIAL_TIME_MS: u64 = 60_000;
 /// A reported call belongs to a reservation with its call ID that is at most this much older.
 const MAX_DIAL_DELAY_MS: u64 = 3_600_000;
+/// How far a wrong time zone can have moved the calls of a replaced import.
+pub const MAX_ZONE_SHIFT: jiff::SignedDuration = jiff::SignedDuration::from_hours(16);
+/// Time zones differ by multiples of this.
+const ZONE_STEP_S: i64 = 900;
 /// The tolerated difference between two clocks.
 const MAX_SKEW_MS: u64 = 2_000;
 /// The most attempts that are stored for one number and tenant.
@@ -57,6 +61,17 @@ pub enum AttemptAction {
     Report(u64),
     /// Frees the reservation of a call that was not dialed.
     Release,
+    /// Like `Report`, for a call in a log. Needs feature level 7.
+    ReportFromLog(u64, LogTags),
+}
+
+/// The hashes of a call log's import, and of the one that it corrects or 0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogTags {
+    #[serde(rename = "l")]
+    own: u32,
+    #[serde(rename = "r")]
+    replaced: u32,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -126,6 +141,9 @@ struct Attempt {
     tags: CallTags,
     #[serde(rename = "s")]
     state: AttemptState,
+    /// The hash of the only call log that has it, or 0.
+    #[serde(rename = "l", default, skip_serializing_if = "crate::codec::is_default")]
+    log: u32,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -197,6 +215,24 @@ impl CallKey {
     }
 }
 
+impl LogTags {
+    pub fn new(own: RequestId, replaced: Option<RequestId>) -> Self {
+        let hash = |id: RequestId| xxh3_64(&id.0.to_be_bytes()) as u32 | 1;
+        Self { own: hash(own), replaced: replaced.filter(|id| *id != own).map_or(0, hash) }
+    }
+
+    pub fn is_correction(self) -> bool {
+        self.replaced != 0
+    }
+}
+
+/// Whether two times, in seconds, differ at most by a time zone and by missing seconds.
+pub fn may_be_same_time(old_s: i64, new_s: i64) -> bool {
+    let unit_s = if old_s % 60 == 0 || new_s % 60 == 0 { 60 } else { 1 };
+    let shift_s = (new_s / unit_s).saturating_sub(old_s / unit_s).saturating_mul(unit_s);
+    shift_s % ZONE_STEP_S == 0 && shift_s.saturating_abs() <= MAX_ZONE_SHIFT.as_secs()
+}
+
 impl AttemptRequest {
     pub fn longest_window_ms(&self) -> u64 {
         self.limits.iter().map(|limit| limit.window_ms).max().unwrap_or(0)
@@ -204,7 +240,7 @@ impl AttemptRequest {
 
     fn to_attempt(&self, dialed_by_ms: u64, state: AttemptState) -> Attempt {
         let Self { id, call, at_ms, tags, .. } = *self;
-        Attempt { id, call, at_ms, dialed_by_ms, window_ms: self.longest_window_ms(), tags, state }
+        Attempt { id, call, at_ms, dialed_by_ms, window_ms: self.longest_window_ms(), tags, state, log: 0 }
     }
 }
 
@@ -233,6 +269,11 @@ impl AttemptLog {
             AttemptAction::Read => self.test(request, self.own_reservation(request)),
             AttemptAction::Reserve | AttemptAction::Count => self.reserve(request),
             AttemptAction::Report(dialed_by_ms) => self.report(request.to_attempt(dialed_by_ms, AttemptState::Dialed)),
+            AttemptAction::ReportFromLog(dialed_by_ms, logs) => {
+                let new = Attempt { log: logs.own, ..request.to_attempt(dialed_by_ms, AttemptState::Dialed) };
+                self.remove_replaced(new, logs.replaced);
+                self.report(new)
+            }
             AttemptAction::Release => AttemptReply::Applied(self.release(request)),
         }
     }
@@ -294,6 +335,20 @@ impl AttemptLog {
         reply
     }
 
+    /// Removes the same call of a replaced log, whose time zone may have been wrong. A retry removes no other.
+    fn remove_replaced(&mut self, new: Attempt, replaced: u32) {
+        let seconds = |attempt: &Attempt| (attempt.at_ms / 1_000) as i64;
+        let is_retry = self.attempts.iter().any(|old| (old.id, old.call, old.log) == (new.id, new.call, new.log));
+        let is_same = |old: &Attempt| {
+            old.log == replaced
+                && (old.call == new.call || old.call.is_none())
+                && may_be_same_time(seconds(old), seconds(&new))
+        };
+        if let Some(index) = self.attempts.iter().position(is_same).filter(|_| replaced != 0 && !is_retry) {
+            self.attempts.remove(index);
+        }
+    }
+
     fn report(&mut self, new: Attempt) -> AttemptReply {
         let rank = |old: &Attempt| {
             let (is_same_id, lacks_id) = (old.call.is_same(new.call), old.call.is_none() || new.call.is_none());
@@ -310,6 +365,8 @@ impl AttemptLog {
         match self.attempts.iter_mut().filter_map(|old| Some((rank(old)?, old))).min_by_key(|(rank, _)| *rank) {
             Some((_, old)) => {
                 old.widen(new);
+                // A reservation or another report shows that the call was made at this time.
+                old.log = if old.log == new.log { new.log } else { 0 };
                 (old.id, old.state) = (new.id, new.state);
                 old.call = if new.call.is_none() { old.call } else { new.call };
             }

@@ -258,6 +258,15 @@ pub enum ShardCommand {
     RecordAnswers(crate::optouts::reassigned::AnswerBatch),
     /// Applies at most [`MAX_BATCH`] requests about call attempts, in order.
     Attempts(Vec<crate::shard::attempts::AttemptRequest>),
+    /// Like `Level6`, and a bulk grant keeps an earlier expiry, and the purchases of a reassigned number wait for its new
+    /// owner. This variant and those below need feature level 7.
+    Level7(Box<ShardCommand>),
+    /// Like `SuppressMany`, for the rows of a file: one that [repeats](crate::optouts::repeat) an entry adds none.
+    SuppressRows {
+        request: RequestId,
+        #[serde(with = "grouped_additions")]
+        additions: Vec<Addition>,
+    },
 }
 
 /// Refusals of consent from one source.
@@ -320,7 +329,9 @@ impl ShardCommand {
     pub fn into_parts(self) -> (Option<Attribution>, ShardCommand) {
         match self {
             ShardCommand::Attributed { attribution, command } => (Some(attribution), command.into_parts().1),
-            ShardCommand::Level5(command) | ShardCommand::Level6(command) => command.into_parts(),
+            ShardCommand::Level5(command) | ShardCommand::Level6(command) | ShardCommand::Level7(command) => {
+                command.into_parts()
+            }
             command => (None, command),
         }
     }
@@ -330,6 +341,7 @@ impl ShardCommand {
         match self {
             ShardCommand::Suppress(_)
             | ShardCommand::SuppressMany { .. }
+            | ShardCommand::SuppressRows { .. }
             | ShardCommand::Unsuppress { .. }
             | ShardCommand::Verify { .. }
             | ShardCommand::Grant { .. }
@@ -355,6 +367,7 @@ impl ShardCommand {
             | ShardCommand::Attributed { .. }
             | ShardCommand::Level5(_)
             | ShardCommand::Level6(_)
+            | ShardCommand::Level7(_)
             | ShardCommand::AppendAudit { .. }
             | ShardCommand::TrimJournal { .. }
             | ShardCommand::SetSharedValue(..)

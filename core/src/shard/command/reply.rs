@@ -31,6 +31,13 @@ pub enum ShardReply {
         #[serde(default)]
         exemptions_ended: Vec<(RequestId, u64)>,
     },
+    /// The opt-outs of a file are active.
+    SuppressedRows {
+        added: u64,
+        /// The ID of each row that added nothing, and that of its entry.
+        repeats: Vec<(RequestId, RequestId)>,
+        exemptions_ended: Vec<(RequestId, u64)>,
+    },
     /// Opt-outs were removed.
     #[serde(rename = "Released")]
     Unsuppressed {
@@ -240,6 +247,30 @@ pub enum ShardRejection {
     )]
     #[failure(code = "exemption_before_disconnection", params(date = _0.to_string()))]
     Disconnected(Date),
+    /// Reference: The number may have changed hands, so a purchase can be its former owner's; confirm the new owner.
+    #[error(
+        "the number was disconnected after {0}, so this may be an automatic payment of its former owner; confirm who has the number now"
+    )]
+    #[failure(code = "new_owner_not_confirmed", params(date = _0.to_string()))]
+    FormerOwner(Date),
+    /// Reference: The source's earlier copy of this exemption has expired, and this one has no later date or expiry.
+    #[error("this source's exemption of {0} has expired, and a copy without an expiry does not renew it")]
+    #[failure(code = "exemption_not_renewed", params(date = _0.to_string()))]
+    NotRenewed(Date),
+}
+
+/// The count of new entries, each row that added none with its entry, and the exemptions that each opt-out ended.
+type Additions = (u64, Vec<(RequestId, RequestId)>, Vec<(RequestId, u64)>);
+
+impl ShardReply {
+    /// Unpacks the reply to either command that adds several opt-outs.
+    pub fn into_additions(self) -> Result<Additions, Self> {
+        match self {
+            Self::SuppressedMany { added, exemptions_ended } => Ok((added, Vec::new(), exemptions_ended)),
+            Self::SuppressedRows { added, repeats, exemptions_ended } => Ok((added, repeats, exemptions_ended)),
+            other => Err(other),
+        }
+    }
 }
 
 // === impl DiffCounts ===

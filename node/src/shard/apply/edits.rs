@@ -22,6 +22,10 @@ pub(super) enum Edit {
     Audit(ExemptionKey, Box<JournalEvent>),
     /// Replaces a number's answers about its reassignment.
     Answers(TenantId, PhoneNumber, AnswerLog, Vec<JournalEvent>),
+    /// Changes the repeats of an active opt-out. It has the stored entry and the new one.
+    SetRepeats(SuppressionKey, Box<[Suppression; 2]>),
+    /// Stores the record of an opt-out that is not active.
+    PutRemoved(SuppressionKey, Box<Suppression>, Removal),
     /// Takes back an opt-out. If it was removed `earlier`, that removal keeps its author, time and reason.
     UndoOptOut {
         key: SuppressionKey,
@@ -44,6 +48,8 @@ pub(super) fn write_all(edits: Vec<Edit>, writer: &mut EntryWriter<'_, '_>) -> R
                 writer.put_answers(tenant, number, &log);
                 events.into_iter().for_each(|event| writer.audit(tenant, number, None, || event));
             }
+            Edit::SetRepeats(key, versions) => writer.update_and_log(key, &versions[0], &versions[1])?,
+            Edit::PutRemoved(key, opt_out, removal) => writer.put_removed(key, *opt_out, removal),
             Edit::Audit(key, event) => writer.audit(key.tenant, key.number, Some(key.id), || *event),
             Edit::UndoOptOut { key, opt_out, earlier: None, removal } => {
                 writer.remove_suppression(key, *opt_out, removal)?;

@@ -17,6 +17,7 @@ use dnc_core::shard::command::{ShardRejection, ShardReply};
 
 use super::exemptions_many::{is_superseded, reject_withdrawn};
 use super::opt_outs::{mark_reconciled_if_empty, record_revocation_placeholder, reject_if_predates_revocation};
+use super::reassigned::reject_former_owner;
 use super::replacement::{adds_brand, supersede};
 use super::suppressions::{EntryQuota, try_increment};
 use super::{ApplyError, ApplyResult, ApplyRules};
@@ -61,6 +62,10 @@ impl Shard {
         }
         if force {
             super::opt_outs::consumer_opt_outs(&loaded, number, tenant)?.reject_disconnected(&exemption)?;
+        }
+        let answers = crate::shard::reassigned::answers(&loaded.state, tenant, number)?;
+        if answers.disconnected_since().is_some() {
+            reject_former_owner(&answers, &exemption, &all_exemptions(&loaded, (number, tenant))?, rules)?;
         }
         try_increment(&mut loaded.exemption_keys(number, tenant).len(), MAX_TENANT_ENTRIES)?;
         EntryQuota::default().reserve_entry(&loaded, number)?;

@@ -18,8 +18,9 @@ use dnc_core::shard::command::{MAX_BATCH, ShardRejection, ShardReply};
 use super::edits::{self, Edit};
 use super::exemptions::{all_exemptions, end_exemptions};
 use super::opt_outs::{ConsumerOptOuts, consumer_opt_outs, mark_reconciled_if_empty};
+use super::reassigned::reject_former_owner;
 use super::refusals::{is_refusal, is_refusal_record};
-use super::replacement::{adds_brand, classify, is_same_subject, reject_widening, supersede};
+use super::replacement::{adds_brand, classify, is_same_subject, keep_expiry, reject_widening, supersede};
 use super::suppressions::EntryQuota;
 use super::{ApplyError, ApplyResult, ApplyRules};
 use crate::shard::Shard;
@@ -163,6 +164,9 @@ impl BatchState {
             Entry::Occupied(existing) => existing.into_mut(),
             Entry::Vacant(vacant) => vacant.insert(all_exemptions(loaded, (number, tenant))?),
         };
+        let kept = (honor_withdrawals && self.rules >= ApplyRules::Level7).then(|| keep_expiry(exemption, existing));
+        let kept = kept.transpose()?.flatten();
+        let exemption = kept.as_ref().unwrap_or(exemption);
         let (duplicate, superseded) = classify(existing, exemption, self.rules)?;
         if let Some(id) = duplicate {
             supersede(number, existing, &superseded, exemption, edits)?;
@@ -173,6 +177,7 @@ impl BatchState {
             Entry::Vacant(vacant) => vacant.insert(consumer_opt_outs(loaded, number, tenant)?),
         };
         opt_outs.reject_earlier(exemption, existing)?;
+        reject_former_owner(&opt_outs.answers, exemption, existing, self.rules)?;
         if honor_withdrawals {
             reject_withdrawn(exemption, existing, self.rules)?;
         }

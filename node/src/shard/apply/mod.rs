@@ -18,6 +18,7 @@ mod preview;
 mod prune;
 mod reassigned;
 mod refusals;
+mod repeats;
 mod replacement;
 mod restore;
 mod routers;
@@ -58,9 +59,11 @@ pub enum ApplyRules {
     Level4,
     /// For commands wrapped in [`ShardCommand::Level5`]. Request IDs are scoped to their tenant.
     Level5,
-    /// The current behavior, for commands wrapped in [`ShardCommand::Level6`]. An undo can restore exemptions, source
+    /// For commands wrapped in [`ShardCommand::Level6`]. An undo can restore exemptions, source
     /// names ignore case, and revoking a consent ends it in every source.
     Level6,
+    /// The current behavior: see [`ShardCommand::Level7`].
+    Level7,
 }
 
 impl ApplyRules {
@@ -88,6 +91,7 @@ impl Shard {
         let rules = match command {
             ShardCommand::Level5(_) => ApplyRules::Level5,
             ShardCommand::Level6(_) => ApplyRules::Level6,
+            ShardCommand::Level7(_) => ApplyRules::Level7,
             _ => rules,
         };
         let (attribution, command) = command.into_parts();
@@ -106,6 +110,9 @@ impl Shard {
             ShardCommand::Suppress(addition) => self.suppress(addition, rules, tx),
             ShardCommand::SuppressMany { request, additions } => {
                 run_low_priority(|| self.suppress_many(request, additions, rules, tx))
+            }
+            ShardCommand::SuppressRows { request, additions } => {
+                run_low_priority(|| self.suppress_rows(request, additions, rules, tx))
             }
             ShardCommand::Unsuppress { request, number, registry, tenant, entries, removal } => {
                 self.remove_suppressions(request, (number, registry, tenant), &entries, removal, rules, tx)
@@ -126,7 +133,7 @@ impl Shard {
             }
             ShardCommand::Refuse(refusals) => run_low_priority(|| self.refuse(&refusals, tx)),
             ShardCommand::Attempts(requests) => self.apply_attempts(&requests, tx),
-            ShardCommand::RecordAnswers(batch) => run_low_priority(|| self.record_answers(&batch, tx)),
+            ShardCommand::RecordAnswers(batch) => run_low_priority(|| self.record_answers(&batch, rules, tx)),
             ShardCommand::Sweep { now_ms, limit } => run_blocking(|| self.sweep(now_ms, limit, rules, tx)),
             ShardCommand::AddCounts { request, tenant, day, counts } => {
                 self.add_counts(request, tenant, day, &counts, tx)
@@ -149,9 +156,12 @@ impl Shard {
             ShardCommand::UnclaimRequest { request } => self.unclaim(request, tx),
             ShardCommand::Restore { records } => run_blocking(|| self.restore(records, rules, tx)),
             ShardCommand::Erase { number, tenant, dry_run } => self.erase(number, tenant, dry_run, rules, tx),
-            ShardCommand::Undo(undo) => run_low_priority(|| self.undo(&undo, tx)),
+            ShardCommand::Undo(undo) => run_low_priority(|| self.undo(&undo, rules, tx)),
             ShardCommand::PutJob { job, expire_before_ms } => self.put_job(&job, expire_before_ms, tx),
-            ShardCommand::Attributed { .. } | ShardCommand::Level5(_) | ShardCommand::Level6(_) => {
+            ShardCommand::Attributed { .. }
+            | ShardCommand::Level5(_)
+            | ShardCommand::Level6(_)
+            | ShardCommand::Level7(_) => {
                 unreachable!("`into_parts` removed all wrappers")
             }
             ShardCommand::AppendAudit { batch, capacity: max_bytes } => {

@@ -19,6 +19,7 @@ use dnc_core::base::ids::{RequestId, TenantId};
 use dnc_core::codec;
 use dnc_core::number::PhoneNumber;
 use dnc_core::optouts::exemption::{Basis, Exemption};
+use dnc_core::optouts::reassigned::AnswerLog;
 use dnc_core::optouts::suppression::{Removal, Suppression};
 use dnc_core::optouts::undo::UndoState;
 use dnc_core::shard::command::ShardRejection;
@@ -57,7 +58,7 @@ pub(super) struct ConsumerOptOuts {
     /// The IDs of those that were undone, which affect no exemption.
     pub undone: BTreeSet<RequestId>,
     /// A disconnection blocks earlier exemptions as an opt-out does, and no grant can be forced past it.
-    pub disconnected_since: Option<Date>,
+    pub answers: AnswerLog,
 }
 
 // === impl ConsumerOptOuts ===
@@ -72,7 +73,8 @@ impl ConsumerOptOuts {
     }
 
     pub fn reject_disconnected(&self, exemption: &Exemption) -> Result<(), ShardRejection> {
-        self.disconnected_since
+        self.answers
+            .disconnected_since()
             .filter(|day| exemption.since <= *day)
             .map_or(Ok(()), |day| Err(ShardRejection::Disconnected(day)))
     }
@@ -219,6 +221,7 @@ fn opt_out_removal(opt_out: &Suppression, exemption: &Exemption) -> Result<Remov
         // An imported opt-out keeps its original time, which may precede the grant.
         removed_ms: opt_out.added_ms.max(exemption.granted_ms),
         undo: UndoState::Final,
+        opted_in_ms: None,
     })
 }
 
@@ -227,8 +230,8 @@ pub(super) fn consumer_opt_outs(
     number: PhoneNumber,
     tenant: TenantId,
 ) -> Result<ConsumerOptOuts, ShardError> {
-    let disconnected_since = crate::shard::reassigned::answers(&loaded.state, tenant, number)?.disconnected_since();
-    let mut opt_outs = ConsumerOptOuts { disconnected_since, ..Default::default() };
+    let answers = crate::shard::reassigned::answers(&loaded.state, tenant, number)?;
+    let mut opt_outs = ConsumerOptOuts { answers, ..Default::default() };
     for entry_key in loaded.suppression_keys(number, tenant, None) {
         opt_outs.add(read_suppression(&loaded.state, entry_key)?.ok_or(ShardError::Inconsistent)?, false);
     }

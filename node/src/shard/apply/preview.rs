@@ -3,6 +3,7 @@
 use dnc_core::shard::command::{ShardCommand, ShardRejection, ShardReply};
 
 use super::opt_outs::{EndedExemptions, consumer_opt_outs};
+use super::repeats::RepeatedRows;
 use super::{ApplyError, ApplyResult, ApplyRules};
 use crate::shard::records::{EntryState, suppression_state};
 use crate::shard::{Shard, ShardError};
@@ -11,7 +12,7 @@ impl Shard {
     /// An opt-out counts unless it was added and then removed.
     pub(in crate::shard) fn preview(&self, command: &ShardCommand) -> Result<ShardReply, ShardError> {
         // Unlike a command, a preview can run during a write, and briefly see the index disagree with the store.
-        match self.try_preview(command).or_else(|_| self.try_preview(command)) {
+        match self.try_preview(command, ApplyRules::Level6).or_else(|_| self.try_preview(command, ApplyRules::Level6)) {
             Ok(reply) => Ok(reply),
             Err(ApplyError::Rejected(rejection)) => Ok(ShardReply::Rejected(rejection)),
             Err(ApplyError::Fatal(error)) => {
@@ -21,29 +22,39 @@ impl Shard {
         }
     }
 
-    fn try_preview(&self, command: &ShardCommand) -> ApplyResult {
+    fn try_preview(&self, command: &ShardCommand, rules: ApplyRules) -> ApplyResult {
         match command {
-            ShardCommand::SuppressMany { additions, .. } => {
+            ShardCommand::SuppressMany { additions, .. } | ShardCommand::SuppressRows { additions, .. } => {
                 let (loaded, mut ended, mut added) = (self.loaded_state()?, EndedExemptions::default(), 0);
+                let (is_file, mut repeats) =
+                    (matches!(command, ShardCommand::SuppressRows { .. }), RepeatedRows::default());
                 for addition in additions {
                     let key = self.validate_addition(addition)?;
-                    // After an undo, the same upload gets new IDs.
-                    if !matches!(suppression_state(&loaded, key)?, EntryState::Removed)
-                        || consumer_opt_outs(&loaded, key.number, key.tenant)?.undone.contains(&key.id)
-                    {
-                        ended.add_opt_out(&loaded, key, &addition.suppression, ApplyRules::Level6)?;
-                        added += 1;
+                    match suppression_state(&loaded, key)? {
+                        // After an undo, the same upload gets new IDs.
+                        EntryState::Removed
+                            if !consumer_opt_outs(&loaded, key.number, key.tenant)?.undone.contains(&key.id) => {}
+                        EntryState::Active if is_file => repeats.ids.push((key.id, key.id)),
+                        _ if is_file && repeats.add(&loaded, key, &addition.suppression)? => {}
+                        _ => {
+                            ended.add_opt_out(&loaded, key, &addition.suppression, rules)?;
+                            added += 1;
+                        }
                     }
                 }
-                Ok(ShardReply::SuppressedMany { added, exemptions_ended: ended.counts })
+                Ok(match is_file {
+                    true => ShardReply::SuppressedRows { added, repeats: repeats.ids, exemptions_ended: ended.counts },
+                    false => ShardReply::SuppressedMany { added, exemptions_ended: ended.counts },
+                })
             }
+            ShardCommand::Level7(command) => self.try_preview(command, ApplyRules::Level7),
             ShardCommand::GrantMany { grants, restore_withdrawn } => {
-                Ok(self.plan_grants(grants.clone(), !restore_withdrawn, ApplyRules::Level6)?.0)
+                Ok(self.plan_grants(grants.clone(), !restore_withdrawn, rules)?.0)
             }
             ShardCommand::Refuse(refusals) => Ok(self.plan_refusals(refusals)?.0),
             ShardCommand::Attempts(requests) => Ok(self.plan_attempts(requests, &self.loaded_state()?.state)?.0),
-            ShardCommand::RecordAnswers(batch) => Ok(self.plan_answers(batch)?.0),
-            ShardCommand::Undo(undo) => Ok(self.plan_undo(undo)?.0),
+            ShardCommand::RecordAnswers(batch) => Ok(self.plan_answers(batch, rules)?.0),
+            ShardCommand::Undo(undo) => Ok(self.plan_undo(undo, rules)?.0),
             _ => Err(ShardRejection::InvalidDetails.into()),
         }
     }

@@ -1,20 +1,23 @@
-//! Stores answers about reassigned numbers. A disconnection ends the exemptions up to its date, and no opt-out.
+//! Stores answers about reassigned numbers. A disconnection ends the exemptions up to its date, and no opt-out. From
+//! feature level 7, it also ends later purchases, which may be the former owner's automatic payments.
 
 use std::collections::BTreeMap;
 
 use dnc_consensus::ApplyTransaction;
 use dnc_core::base::ids::RequestId;
-use dnc_core::optouts::reassigned::{AnswerBatch, AnswerKind, DISCONNECTED_REASON};
+use dnc_core::optouts::exemption::{Basis, Exemption};
+use dnc_core::optouts::reassigned::{AnswerBatch, AnswerKind, AnswerLog, DISCONNECTED_REASON};
 use dnc_core::optouts::suppression::Removal;
 use dnc_core::optouts::undo::UndoState;
-use dnc_core::shard::command::ShardReply;
+use dnc_core::shard::command::{ShardRejection, ShardReply};
 use dnc_core::shard::journal::JournalEvent;
 
 use super::edits::{self, Edit};
 use super::exemptions::all_exemptions;
 use super::exemptions_many::check_batch_size;
-use super::{ApplyError, ApplyResult};
+use super::{ApplyError, ApplyResult, ApplyRules};
 use crate::shard::reassigned::answers;
+use crate::shard::records::StoredExemption;
 use crate::shard::{Shard, limits};
 
 pub(super) fn disconnection(author: &str, removed_ms: u64, import: Option<RequestId>) -> Removal {
@@ -24,20 +27,44 @@ pub(super) fn disconnection(author: &str, removed_ms: u64, import: Option<Reques
         removed_by: author.into(),
         removed_ms,
         undo: UndoState::after(import),
+        opted_in_ms: None,
+    }
+}
+
+/// Rejects a purchase for a disconnected number that had an exemption before, until someone confirms its new owner.
+pub(super) fn reject_former_owner(
+    answers: &AnswerLog,
+    new: &Exemption,
+    existing: &[StoredExemption],
+    rules: ApplyRules,
+) -> Result<(), ShardRejection> {
+    let applies = rules >= ApplyRules::Level7 && new.basis == Basis::Purchase;
+    match answers.unconfirmed_since(new.since).filter(|_| applies) {
+        Some(day) if existing.iter().any(|(old, _)| old.since <= day) => Err(ShardRejection::FormerOwner(day)),
+        _ => Ok(()),
     }
 }
 
 impl Shard {
-    pub(super) fn record_answers(&self, batch: &AnswerBatch, tx: &mut ApplyTransaction<'_>) -> ApplyResult {
+    pub(super) fn record_answers(
+        &self,
+        batch: &AnswerBatch,
+        rules: ApplyRules,
+        tx: &mut ApplyTransaction<'_>,
+    ) -> ApplyResult {
         check_batch_size(batch.items.len())?;
-        let (reply, edits) = self.plan_answers(batch)?;
+        let (reply, edits) = self.plan_answers(batch, rules)?;
         let mut writer = self.writer(tx);
         edits::write_all(edits, &mut writer)?;
         self.commit(writer)?;
         Ok(reply)
     }
 
-    pub(super) fn plan_answers(&self, batch: &AnswerBatch) -> Result<(ShardReply, Vec<Edit>), ApplyError> {
+    pub(super) fn plan_answers(
+        &self,
+        batch: &AnswerBatch,
+        rules: ApplyRules,
+    ) -> Result<(ShardReply, Vec<Edit>), ApplyError> {
         let AnswerBatch { tenant, ref items, ref source, ref author, at_ms } = *batch;
         limits::check_removal(&disconnection(author, at_ms, None))?;
         let (loaded, mut by_number, mut edits) = (self.loaded_state()?, BTreeMap::<_, Vec<_>>::new(), Vec::new());
@@ -53,12 +80,13 @@ impl Shard {
             let audited = new.iter().filter(|answer| answer.kind != AnswerKind::Deactivated || !exemptions.is_empty());
             let events =
                 audited.map(|&answer| JournalEvent::Answer { answer, source: source.clone(), author: author.clone() });
-            edits.extend((!new.is_empty()).then(|| Edit::Answers(tenant, number, log, events.collect())));
-            for (exemption, _) in exemptions.into_iter().filter(|(_, end)| end.is_none()) {
-                match latest.filter(|answer| exemption.since <= answer.since) {
+            edits.extend((!new.is_empty()).then(|| Edit::Answers(tenant, number, log.clone(), events.collect())));
+            for (exemption, _) in exemptions.iter().filter(|(_, end)| end.is_none()) {
+                let may_be_former_owners = reject_former_owner(&log, exemption, &exemptions, rules).is_err();
+                match latest.filter(|answer| exemption.since <= answer.since || may_be_former_owners) {
                     Some(answer) => {
                         ended += 1;
-                        edits.push(Edit::End(number, exemption, disconnection(author, at_ms, answer.import)));
+                        edits.push(Edit::End(number, exemption.clone(), disconnection(author, at_ms, answer.import)));
                     }
                     None => kept += 1,
                 }

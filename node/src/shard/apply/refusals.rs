@@ -69,6 +69,7 @@ impl Shard {
             removed_by: refusals.author.clone(),
             removed_ms: refusals.at_ms,
             undo: UndoState::after(refusals.import),
+            opted_in_ms: None,
         };
         limits::check_removal(&removal)?;
         let (loaded, mut by_number, mut edits) = (self.loaded_state()?, BTreeMap::<_, Vec<_>>::new(), Vec::new());

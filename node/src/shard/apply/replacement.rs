@@ -68,6 +68,21 @@ pub(super) fn classify(
     }
 }
 
+/// Gives an exemption without an expiry that of its source's latest copy, unless it has a later date. A file may simply
+/// lack the column.
+pub(super) fn keep_expiry(new: &Exemption, existing: &[StoredExemption]) -> Result<Option<Exemption>, ShardRejection> {
+    let copies = existing.iter().filter(|(old, end)| {
+        new.expires_ms.is_none()
+            && (is_same_subject(old, new) || adds_brand(old, new))
+            && !end.as_ref().is_some_and(|end| end.is_undone() || is_refusal_record(old, end))
+    });
+    let latest = copies.max_by_key(|(old, end)| (end.is_none(), old.granted_ms)).map(|(old, _)| old);
+    match latest.filter(|old| old.expires_ms.is_some() && new.since <= old.since) {
+        Some(old) if old.has_expired(new.granted_ms) => Err(ShardRejection::NotRenewed(old.since)),
+        old => Ok(old.map(|old| Exemption { expires_ms: old.expires_ms, ..new.clone() })),
+    }
+}
+
 /// Rejects a consent or an open contract that would reverse its source's shortening or narrowing of it, unless it has a later date. A source
 /// that has only ever extended a consent may extend it again.
 pub(super) fn reject_widening(new: &Exemption, existing: &[StoredExemption]) -> Result<(), ShardRejection> {
@@ -102,6 +117,7 @@ pub(super) fn supersede(
             removed_by: exemption_details(exemption)?.granted_by,
             removed_ms: exemption.granted_ms,
             undo: UndoState::after(exemption.import),
+            opted_in_ms: None,
         };
         edits.push(Edit::End(number, old.clone(), removal.clone()));
         *old_removal = Some(removal);

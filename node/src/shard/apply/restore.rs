@@ -129,16 +129,24 @@ fn restore_suppression(
             // Use the stored entry, whose index keys may differ from those of the backup's copy.
             let stored = read_suppression(writer.state(), entry_key)?.ok_or(ShardError::Inconsistent)?;
             // A verification can stand for a repeated request, and the removal was made without knowing of this one.
-            let is_requested_again = stored.verified_ms > suppression.verified_ms;
+            let is_requested_again = stored.verified_ms > suppression.verified_ms
+                || (removal.is_undone() && stored.has_repeats_beyond(&suppression));
             if rules < ApplyRules::Level6 || !is_requested_again {
                 writer.remove_suppression(entry_key, stored, removal)?;
             }
             return Ok(false);
         }
-        (EntryState::Active, None) if rules >= ApplyRules::Level5 && suppression.verified_ms > suppression.added_ms => {
+        (EntryState::Active, None)
+            if rules >= ApplyRules::Level5
+                && (suppression.verified_ms > suppression.added_ms || suppression.repeats.is_some()) =>
+        {
             let stored = read_suppression(writer.state(), entry_key)?.ok_or(ShardError::Inconsistent)?;
-            if stored.verified_ms < suppression.verified_ms {
-                writer.verify(entry_key, stored, suppression.verified_ms)?;
+            let mut merged = stored.clone();
+            suppression.repeats.iter().for_each(|repeats| merged.merge_repeats(repeats));
+            if suppression.verified_ms > suppression.added_ms.max(stored.verified_ms) {
+                writer.verify(entry_key, merged, suppression.verified_ms)?;
+            } else if merged != stored {
+                writer.update_and_log(entry_key, &stored, &merged)?;
             }
             return Ok(false);
         }

@@ -8,7 +8,9 @@ use dnc_core::number::PhoneNumber;
 use dnc_core::optouts::suppression::{Removal, Suppression};
 use dnc_core::shard::command::{Addition, MAX_BATCH, ShardRejection, ShardReply};
 
+use super::edits::Edit;
 use super::opt_outs::{EndedExemptions, count_ended_by};
+use super::repeats::RepeatedRows;
 use super::{ApplyError, ApplyResult, ApplyRules, edits};
 use crate::shard::keys::SuppressionKey;
 use crate::shard::limits::{self, MAX_ENTRIES_PER_NUMBER, MAX_TENANT_ENTRIES};
@@ -18,7 +20,7 @@ use crate::shard::requests::{AppliedOutcome, AppliedRequest, Fingerprint, Reques
 use crate::shard::{Shard, ShardError};
 
 /// Selects one tenant's suppressions for one number in one registry.
-type Target = (PhoneNumber, RegistryId, TenantId);
+pub(super) type Target = (PhoneNumber, RegistryId, TenantId);
 
 impl Shard {
     pub(super) fn suppress(&self, addition: Addition, rules: ApplyRules, tx: &mut ApplyTransaction<'_>) -> ApplyResult {
@@ -39,7 +41,8 @@ impl Shard {
         }
         EntryQuota::default().reserve_suppression(&loaded, entry_key)?;
         let applied = AppliedRequest { request: dedup_id, fingerprint, outcome: AppliedOutcome::Suppressed };
-        let ended = self.add_suppressions(vec![(entry_key, addition.suppression)], applied, rules, tx)?;
+        let ended =
+            self.add_suppressions(vec![(entry_key, addition.suppression)], Vec::new(), Some(applied), rules, tx)?;
         Ok(ShardReply::Suppressed { id: request, exemptions_ended: ended.iter().map(|(_, ended)| ended).sum() })
     }
 
@@ -50,22 +53,7 @@ impl Shard {
         rules: ApplyRules,
         tx: &mut ApplyTransaction<'_>,
     ) -> ApplyResult {
-        if additions.is_empty() || additions.len() > MAX_BATCH {
-            let limit = u32::try_from(MAX_BATCH).expect("a small constant");
-            return Err(ShardRejection::InvalidBatchSize(limit).into());
-        }
-        let entry_keys =
-            additions.iter().map(|addition| self.validate_addition(addition)).collect::<Result<Vec<_>, _>>()?;
-        let ids: BTreeSet<RequestId> = entry_keys.iter().map(|entry_key| entry_key.id).collect();
-        if ids.len() < entry_keys.len() {
-            return Err(ShardRejection::RequestReused.into());
-        }
-        let content: Vec<_> = entry_keys
-            .iter()
-            .map(|entry_key| (entry_key.number, entry_key.registry, entry_key.tenant, entry_key.id))
-            .collect();
-        let fingerprint = Fingerprint::new(RequestKind::SuppressMany, &content);
-        let (dedup_id, previous) = self.find_request(entry_keys[0].tenant, request, fingerprint, rules)?;
+        let (entry_keys, applied, previous) = self.validate_batch(request, &additions, rules)?;
         let loaded = self.loaded_state()?;
         let states = suppression_states(&loaded, &entry_keys)?;
         let mut new = Vec::new();
@@ -96,11 +84,70 @@ impl Shard {
             return Ok(ShardReply::SuppressedMany { added, exemptions_ended: ended_before });
         }
         let added = new.len() as u64;
-        let applied = AppliedRequest { request: dedup_id, fingerprint, outcome: AppliedOutcome::SuppressedMany(added) };
-        let mut exemptions_ended = self.add_suppressions(new, applied, rules, tx)?;
+        let applied = AppliedRequest { outcome: AppliedOutcome::SuppressedMany(added), ..applied };
+        let mut exemptions_ended = self.add_suppressions(new, Vec::new(), Some(applied), rules, tx)?;
         exemptions_ended.append(&mut ended_before);
         exemptions_ended.sort_by_cached_key(|(id, _)| entry_keys.iter().position(|entry_key| entry_key.id == *id));
         Ok(ShardReply::SuppressedMany { added, exemptions_ended })
+    }
+
+    /// A repeat leaves no record under its own ID, so a retry is decided by the state alone.
+    pub(super) fn suppress_rows(
+        &self,
+        request: RequestId,
+        additions: Vec<Addition>,
+        rules: ApplyRules,
+        tx: &mut ApplyTransaction<'_>,
+    ) -> ApplyResult {
+        let (entry_keys, applied, previous) = self.validate_batch(request, &additions, rules)?;
+        let loaded = self.loaded_state()?;
+        let states = suppression_states(&loaded, &entry_keys)?;
+        let (mut new, mut ended_before) = (Vec::new(), Vec::new());
+        let (mut quota, mut repeats) = (EntryQuota::default(), RepeatedRows::default());
+        for ((entry_key, state), Addition { suppression, .. }) in entry_keys.into_iter().zip(states).zip(additions) {
+            match state {
+                EntryState::Active => {
+                    repeats.ids.push((entry_key.id, entry_key.id));
+                    ended_before.push((entry_key.id, count_ended_by(&loaded, entry_key)?));
+                }
+                EntryState::Removed => return Err(ShardRejection::EntryRemoved.into()),
+                EntryState::Absent if repeats.add(&loaded, entry_key, &suppression)? => {}
+                EntryState::Absent => {
+                    quota.reserve_suppression(&loaded, entry_key)?;
+                    new.push((entry_key, suppression));
+                }
+            }
+        }
+        let (added, applied) = (new.len() as u64, previous.is_none().then_some(applied));
+        let mut exemptions_ended = self.add_suppressions(new, repeats.take_edits(), applied, rules, tx)?;
+        exemptions_ended.extend(ended_before.into_iter().filter(|(_, ended)| *ended > 0));
+        Ok(ShardReply::SuppressedRows { added, repeats: repeats.ids, exemptions_ended })
+    }
+
+    /// Returns the keys of a batch's entries, the record of its request, and its outcome if it was already applied.
+    fn validate_batch(
+        &self,
+        request: RequestId,
+        additions: &[Addition],
+        rules: ApplyRules,
+    ) -> Result<(Vec<SuppressionKey>, AppliedRequest, Option<AppliedOutcome>), ApplyError> {
+        if additions.is_empty() || additions.len() > MAX_BATCH {
+            let limit = u32::try_from(MAX_BATCH).expect("a small constant");
+            return Err(ShardRejection::InvalidBatchSize(limit).into());
+        }
+        let entry_keys =
+            additions.iter().map(|addition| self.validate_addition(addition)).collect::<Result<Vec<_>, _>>()?;
+        let ids: BTreeSet<RequestId> = entry_keys.iter().map(|entry_key| entry_key.id).collect();
+        if ids.len() < entry_keys.len() {
+            return Err(ShardRejection::RequestReused.into());
+        }
+        let content: Vec<_> = entry_keys
+            .iter()
+            .map(|entry_key| (entry_key.number, entry_key.registry, entry_key.tenant, entry_key.id))
+            .collect();
+        let fingerprint = Fingerprint::new(RequestKind::SuppressMany, &content);
+        let (request, previous) = self.find_request(entry_keys[0].tenant, request, fingerprint, rules)?;
+        Ok((entry_keys, AppliedRequest { request, fingerprint, outcome: AppliedOutcome::SuppressedMany(0) }, previous))
     }
 
     pub(super) fn remove_suppressions(
@@ -172,7 +219,8 @@ impl Shard {
     fn add_suppressions(
         &self,
         new: Vec<(SuppressionKey, Suppression)>,
-        applied: AppliedRequest,
+        other_edits: Vec<Edit>,
+        applied: Option<AppliedRequest>,
         rules: ApplyRules,
         tx: &mut ApplyTransaction<'_>,
     ) -> Result<Vec<(RequestId, u64)>, ApplyError> {
@@ -187,7 +235,8 @@ impl Shard {
             }
             writer.add_suppression(entry_key, suppression);
         }
-        self.record_request(applied, writer.tx());
+        edits::write_all(other_edits, &mut writer)?;
+        applied.into_iter().for_each(|applied| self.record_request(applied, writer.tx()));
         self.commit(writer)?;
         Ok(ended.counts)
     }
@@ -231,7 +280,7 @@ pub(super) fn try_increment(count: &mut usize, limit: usize) -> Result<(), Apply
 }
 
 /// A tenant's active suppressions for a number in a registry: at most [`MAX_TENANT_ENTRIES`].
-fn active_suppressions(
+pub(super) fn active_suppressions(
     loaded: &LoadedState,
     (number, registry, tenant): Target,
 ) -> Result<Vec<(SuppressionKey, Suppression)>, ShardError> {

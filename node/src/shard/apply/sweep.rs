@@ -49,6 +49,7 @@ impl Shard {
             removed_by: String::new(),
             removed_ms: now_ms,
             undo: Default::default(),
+            opted_in_ms: None,
         };
         let mut ended = 0;
         let mut writer = self.writer(tx);

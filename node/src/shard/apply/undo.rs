@@ -20,6 +20,7 @@ use super::erase::{active_suppressions, removed_suppressions};
 use super::exemptions::all_exemptions;
 use super::exemptions_many::{check_batch_size, reject_withdrawn};
 use super::opt_outs::ConsumerOptOuts;
+use super::reassigned::reject_former_owner;
 use super::refusals::is_refusal_record;
 use super::suppressions::{EntryQuota, try_increment};
 use super::{ApplyError, ApplyResult, ApplyRules};
@@ -36,6 +37,7 @@ const OMITTED_REASON: &str = "not restored: a later file of its source omitted i
 /// Decides the changes of one undo command.
 struct Planner<'a> {
     undo: &'a Undo,
+    rules: ApplyRules,
     loaded: &'a LoadedState,
     /// The removal of an entry that is taken back. It has no request ID, which would make it a revocation.
     removal: Removal,
@@ -44,35 +46,36 @@ struct Planner<'a> {
 }
 
 impl Shard {
-    pub(super) fn undo(&self, undo: &Undo, tx: &mut ApplyTransaction<'_>) -> ApplyResult {
-        let (reply, edits) = self.plan_undo(undo)?;
+    pub(super) fn undo(&self, undo: &Undo, rules: ApplyRules, tx: &mut ApplyTransaction<'_>) -> ApplyResult {
+        let (reply, edits) = self.plan_undo(undo, rules)?;
         let mut writer = self.writer(tx);
         edits::write_all(edits, &mut writer)?;
         self.commit(writer)?;
         Ok(reply)
     }
 
-    pub(super) fn plan_undo(&self, undo: &Undo) -> Result<(ShardReply, Vec<Edit>), ApplyError> {
+    pub(super) fn plan_undo(&self, undo: &Undo, rules: ApplyRules) -> Result<(ShardReply, Vec<Edit>), ApplyError> {
         let removal = Removal {
             request: None,
             reason: format!("{REASON_PREFIX}{}", undo.reason),
             removed_by: undo.author.clone(),
             removed_ms: undo.at_ms,
             undo: UndoState::Undone,
+            opted_in_ms: None,
         };
         limits::check_removal(&removal)?;
         check_batch_size(undo.numbers.len())?;
         let loaded = &*self.loaded_state()?;
-        let mut planner = Planner { undo, loaded, removal, edits: Vec::new(), counts: UndoCounts::default() };
+        let mut planner = Planner { undo, rules, loaded, removal, edits: Vec::new(), counts: UndoCounts::default() };
         for &number in &undo.numbers {
             self.require_owned(number)?;
             let mut existing = all_exemptions(loaded, (number, undo.tenant))?;
             let mut opt_outs = planner.take_back_opt_outs(number, &existing)?;
             let answers = planner.take_back_answers(number, !existing.is_empty())?;
-            opt_outs.disconnected_since = answers.disconnected_since();
             opt_outs
                 .undone
                 .extend(answers.0.iter().filter(|answer| answer.is_undone).filter_map(|answer| answer.import));
+            opt_outs.answers = answers;
             let acts = if let UndoTarget::ExemptionImport(import) = undo.target {
                 planner.take_back_grants(number, import, &mut existing);
                 &BTreeSet::from([import])
@@ -87,11 +90,14 @@ impl Shard {
 }
 
 impl Planner<'_> {
-    fn is_target(&self, opt_out: &Suppression) -> bool {
+    /// The act that this undo takes back, if it added or repeated the opt-out.
+    fn act_of(&self, opt_out: &Suppression) -> Option<RequestId> {
         match self.undo.target {
-            UndoTarget::OptOut(id) => opt_out.id == id,
-            UndoTarget::OptOutImport(import) => opt_out.import == Some(import),
-            UndoTarget::ExemptionImport(_) | UndoTarget::AnswerImport(_) => false,
+            UndoTarget::OptOut(id) => (opt_out.id == id).then(|| opt_out.first_act()),
+            UndoTarget::OptOutImport(import) => {
+                (opt_out.import == Some(import) || opt_out.is_repeated_by(import)).then_some(import)
+            }
+            UndoTarget::ExemptionImport(_) | UndoTarget::AnswerImport(_) => None,
         }
     }
 
@@ -108,11 +114,16 @@ impl Planner<'_> {
         for (key, opt_out, earlier) in active.chain(removed.map(|(key, (entry, removal))| (key, entry, Some(removal))))
         {
             let is_undone = earlier.as_ref().is_some_and(Removal::is_undone);
-            let is_target = !is_undone && self.is_target(&opt_out);
+            let (stored, mut opt_out) = (opt_out.clone(), opt_out);
+            let act = self.act_of(&opt_out).filter(|_| !is_undone);
             // A verification can stand for a repeated request, which has no entry of its own.
-            if !is_target || opt_out.verified_ms > opt_out.added_ms {
-                self.counts.opt_outs_kept += u64::from(is_target);
+            if !act.is_some_and(|act| opt_out.undo_act(act)) || opt_out.verified_ms > opt_out.added_ms {
+                self.counts.opt_outs_kept += u64::from(act.is_some());
                 is_opted_out |= earlier.is_none();
+                self.edits.extend((opt_out != stored).then(|| match earlier {
+                    Some(removal) => Edit::PutRemoved(key, Box::new(opt_out.clone()), removal),
+                    None => Edit::SetRepeats(key, Box::new([stored, opt_out.clone()])),
+                }));
                 after.add(opt_out, is_undone);
                 continue;
             }
@@ -178,6 +189,7 @@ impl Planner<'_> {
         opt_outs: &ConsumerOptOuts,
         existing: Vec<StoredExemption>,
     ) {
+        let all = existing.clone();
         let ids: BTreeSet<RequestId> = existing.iter().map(|(exemption, _)| exemption.id).collect();
         let (candidates, others): (Vec<_>, Vec<_>) = existing.into_iter().partition(|(exemption, removal)| {
             removal.as_ref().and_then(|removal| removal.undo.restorable_by()).is_some_and(|act| acts.contains(&act))
@@ -190,6 +202,7 @@ impl Planner<'_> {
             };
             let is_grantable = !exemption.has_expired(self.undo.at_ms)
                 && opt_outs.reject_earlier(&exemption, &others).is_ok()
+                && reject_former_owner(&opt_outs.answers, &exemption, &all, self.rules).is_ok()
                 && reject_withdrawn(&exemption, &others, ApplyRules::Level6).is_ok();
             let mut reserve = || {
                 try_increment(&mut active, MAX_TENANT_ENTRIES).is_ok()

@@ -66,8 +66,7 @@ pub(crate) async fn apply(context: &RequestContext, lookup: &Lookup<'_>, results
         rules.into_iter().filter_map(|rule| Some((rule, rule.limit(options, tags)?))).unzip();
     // After the lookup, this is at least as new as the view.
     let catalog = &context.stages().cluster.snapshot().catalog;
-    let (is_enforced, has_clock_jumped) =
-        (settings.mode == PolicyMode::Enforce, catalog.clock_jump_from(at_ms).is_some());
+    let (is_enforced, has_clock_jumped) = (settings.mode == PolicyMode::Enforce, !catalog.can_count_attempts(at_ms));
 
     let (mut statuses, mut requests, mut origins) = (vec![None; lookup.numbers.len()], Vec::new(), Vec::new());
     for (position, (&number, index)) in lookup.numbers.iter().zip(evaluations.indices()).enumerate() {

@@ -89,7 +89,7 @@ pub(crate) fn apply(
         (false, true) => settings.hours.max(PolicyMode::Report),
         (false, false) => effective_mode(settings.hours),
     };
-    let consent = effective_mode(settings.consent);
+    let consent = effective_mode(settings.consent_mode(context.options.profile));
     if hours == PolicyMode::Off && consent == PolicyMode::Off && settings.state_rules != PolicyMode::Enforce {
         return;
     }
@@ -155,7 +155,7 @@ impl ResultTable {
 
     fn hours(&self, number_location: LocationId, address: Address) -> SharedHours {
         let evaluate = || {
-            let (location, profile) = (address.locate(number_location), self.key.profile);
+            let (location, profile) = (address.locate(number_location, self.rulebook().law), self.key.profile);
             let mut message = policy::evaluate_hours(self.rulebook(), self.key.hours, &location, profile, self.at);
             if self.key.with_window {
                 message.window = self.rulebook().weekly_window(&location, profile, self.at);
@@ -165,7 +165,7 @@ impl ResultTable {
         if address.is_empty() {
             return Arc::clone(self.hours[number_location.index()].get_or_init(evaluate));
         }
-        let key = (address, address.depends_on(number_location).then_some(number_location));
+        let key = (address, address.depends_on(number_location, self.rulebook().law).then_some(number_location));
         let mut cached = self.by_address.lock();
         if cached.len() >= MAX_ADDRESSES && !cached.contains_key(&key) {
             cached.clear();
@@ -219,6 +219,16 @@ mod tests {
         let address = Address::parse("NJ", "", "").expect("a state");
         let blocks = |text: &str| table.hours(LocationId::for_number(number(text)), address).forbids_call();
         assert_eq!(["2015550100", "3055550100", "2125550100"].map(blocks), [false, true, false]);
+    }
+
+    #[test]
+    fn dallas_numbers_hours_are_not_cached_for_other_numbers_in_texas() {
+        // 9:20 in Dallas, and 8:20 in El Paso.
+        let at = "2026-01-14T15:20:00Z".parse().expect("a time");
+        let table = PolicyCache::default().table(&Arc::default(), enforcing_hours(), at);
+        let address = Address::parse("TX", "", "").expect("a state");
+        let blocks = |text: &str| table.hours(LocationId::for_number(number(text)), address).forbids_call();
+        assert_eq!(["2145550100", "9155550100", "2125550100"].map(blocks), [false, true, true]);
     }
 
     #[test]

@@ -36,7 +36,14 @@ fn is_superseded(removal: &Removal) -> bool {
 }
 
 fn automatic_removal(reason: &str, removed_ms: u64) -> Removal {
-    Removal { request: None, reason: reason.into(), removed_by: String::new(), removed_ms, undo: Default::default() }
+    Removal {
+        request: None,
+        reason: reason.into(),
+        removed_by: String::new(),
+        removed_ms,
+        undo: Default::default(),
+        opted_in_ms: None,
+    }
 }
 
 /// A removal after an erasure.

@@ -7,6 +7,7 @@ import { some } from '../format.js';
 import { button, form, hint, html, note, outcome, primary, row, table, valuesOf } from '../ui.js';
 import { mayUndo, undoImport } from '../undo.js';
 import { advised, explainedInGrid, GRID_ADVICE } from './advice.js';
+import { dispositions } from './dispositions.js';
 import { achieved, actionOf, doubt, expected, NOUNS } from './effect.js';
 import { layoutUsed } from './layouts.js';
 import { filePreview, remark } from './preview.js';
@@ -39,6 +40,7 @@ export function importer(page, { kind, accepts, fields, send, next, hasOwnFormat
       undoing.clear();
     },
   });
+  const meanings = dispositions(page, () => reader.refresh());
   const importing = page.task(async (signal) => {
     const { name } = reader.files[0];
     const result = await upload({}, signal).catch(advised).finally(changed);
@@ -80,7 +82,12 @@ export function importer(page, { kind, accepts, fields, send, next, hasOwnFormat
             ' Select “Skip invalid rows”, or correct the file and drop it here again.',
           )
         : expected(kind, it),
-      otherNotes(it).map((it) => remark(reader, it)),
+      otherNotes(it).map((it) =>
+        is(it, 'dispositions_unknown')
+          ? note('warn', explainedInGrid(it), row(meanings.button(it)))
+          : remark(reader, it),
+      ),
+      meanings.view(),
       badRows(it),
       isRefused ? '' : row(primary(actionOf(kind), () => start(it))),
     ];
@@ -93,7 +100,9 @@ export function importer(page, { kind, accepts, fields, send, next, hasOwnFormat
       achieved(kind, it, next),
       hint(layoutUsed(it.layout_name)),
       otherNotes(it).map((it) =>
-        is(it, 'do_not_call_without_opt_out') ? note('warn', explainedInGrid(it)) : hint(explainedInGrid(it)),
+        is(it, 'do_not_call_without_opt_out', 'call_requests_not_entered')
+          ? note('warn', explainedInGrid(it))
+          : hint(explainedInGrid(it)),
       ),
       badRows(it),
       it.import_id && mayUndo(kind) ? row(button('Undo this import', undo)) : '',

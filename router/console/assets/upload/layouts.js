@@ -51,7 +51,8 @@ export function savedLayouts(page, reader) {
 
   return {
     menu() {
-      const names = (saved.value ?? []).filter((it) => it.layout?.kind === reader.kind).map((it) => [it.name, it.name]);
+      const usable = (saved.value ?? []).filter((it) => it.layout?.kind === reader.kind && it.layout.columns.length);
+      const names = usable.map((it) => [it.name, it.name]);
       if (!names.length && !reader.layoutName) return '';
       return menu('Saved layout', [[NO_LAYOUT, 'None'], ...names], reader.layoutName || NO_LAYOUT, (it) =>
         reader.useLayout(it),

@@ -209,6 +209,11 @@ impl Backups {
         Ok(format!("{:032x}", self.own_id()?))
     }
 
+    /// The time at the configured location, if that is a bucket.
+    pub async fn bucket_time_ms(&self) -> Result<Option<u64>, Error> {
+        self.open_own().await?.time_ms().await
+    }
+
     /// Opens the configured location for reading, with the current keys.
     async fn open_own(&self) -> Result<BackupStore, Error> {
         if self.options.place.is_empty() {

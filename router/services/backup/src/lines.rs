@@ -9,6 +9,7 @@ use dnc_core::base::ids::{RegistryId, RequestId, TenantId};
 use dnc_core::catalog::Catalog;
 use dnc_core::number::PhoneNumber;
 use dnc_core::optouts::exemption::{Basis, Exemption};
+use dnc_core::optouts::repeat::Repeats;
 use dnc_core::optouts::suppression::Removal;
 use dnc_core::optouts::undo::UndoState;
 use dnc_core::shard::counts::Counts;
@@ -45,6 +46,9 @@ struct Line<T> {
     /// The undo state of the entry's removal, from feature level 6.
     #[serde(default, skip_serializing_if = "UndoState::is_final")]
     undo: UndoState,
+    /// The later imports that had the opt-out too, from feature level 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    repeats: Option<Box<Repeats>>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -107,8 +111,9 @@ impl NameMap {
         Some(match record {
             Record::Suppression { number, registry, suppression, removal } => {
                 let (name, import) = (self.registries.get(&registry)?, suppression.import);
+                let repeats = suppression.repeats.clone();
                 let entry = SuppressionEntry { sort_key: Vec::new(), number, registry, suppression, removal };
-                to_json_line(&Line { tenant, entry: entry_to_proto(entry, name), import, undo })
+                to_json_line(&Line { tenant, entry: entry_to_proto(entry, name), import, undo, repeats })
             }
             Record::Exemption { number, exemption, removal } => {
                 let import = exemption.import;
@@ -116,19 +121,25 @@ impl NameMap {
                     tenant,
                     import,
                     undo,
+                    repeats: None,
                     entry: exempt::exemption_to_proto(number, exemption, removal),
                 })
             }
-            Record::Counts { tenant: _, day, counts } => {
-                to_json_line(&Line { tenant, entry: DailyCounts { day, counts: *counts }, import: None, undo })
-            }
+            Record::Counts { tenant: _, day, counts } => to_json_line(&Line {
+                tenant,
+                entry: DailyCounts { day, counts: *counts },
+                import: None,
+                undo,
+                repeats: None,
+            }),
             Record::Answers { number, answers, .. } => to_json_line(&Line {
                 tenant,
                 entry: NumberAnswers { phone_number: number.to_string(), answers },
                 import: None,
                 undo,
+                repeats: None,
             }),
-            Record::Job(job) => to_json_line(&Line { tenant, entry: job, import: None, undo }),
+            Record::Job(job) => to_json_line(&Line { tenant, entry: job, import: None, undo, repeats: None }),
         })
     }
 
@@ -136,17 +147,17 @@ impl NameMap {
     pub fn decode_line(&self, table: Table, line: &[u8]) -> Result<Record, String> {
         let record = match table {
             Table::Active | Table::Removed => {
-                let Line { tenant, mut entry, import, undo }: Line<v1::Suppression> = parse(line)?;
+                let Line { tenant, mut entry, import, undo, repeats }: Line<v1::Suppression> = parse(line)?;
                 let removal = entry.removal.take().map(parse_removal).transpose().map_err(error_message)?;
                 let registry =
                     *self.registry_ids.get(&entry.registry).ok_or("the entry's registry is not in the catalog")?;
                 let (number, mut suppression) = read_entry(entry, self.tenant_id(&tenant)?).map_err(error_message)?;
-                suppression.import = import;
+                (suppression.import, suppression.repeats) = (import, repeats);
                 let removal = removal.map(|removal| Removal { undo, ..removal });
                 Record::Suppression { number, registry, suppression, removal }
             }
             Table::Exemptions => {
-                let Line { tenant, entry, import, undo }: Line<v1::Exemption> = parse(line)?;
+                let Line { tenant, entry, import, undo, .. }: Line<v1::Exemption> = parse(line)?;
                 let (number, exemption, removal) =
                     parse_exemption(entry, self.tenant_id(&tenant)?).map_err(error_message)?;
                 let removal = removal.map(|removal| Removal { undo, ..removal });
@@ -206,6 +217,10 @@ fn parse_removal(proto: v1::Removal) -> Result<Removal, InvalidField> {
         reason: proto.reason,
         removed_by: proto.removed_by,
         removed_ms: parse_time("removed_at", &proto.removed_at)?,
+        opted_in_ms: Some(proto.opted_in_at.as_str())
+            .filter(|text| !text.is_empty())
+            .map(|text| parse_time("opted_in_at", text))
+            .transpose()?,
         undo: UndoState::Final,
     })
 }
@@ -252,6 +267,7 @@ mod tests {
                 reason,
                 removed_by,
                 removed_ms,
+                opted_in_ms: None,
             },
         )
     }

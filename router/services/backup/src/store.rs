@@ -193,6 +193,16 @@ impl BackupStore {
         }
     }
 
+    /// The bucket's own time in Unix milliseconds, from a file that is written for that purpose. A directory has none.
+    pub async fn time_ms(&self) -> Result<Option<u64>, Error> {
+        if self.is_directory() {
+            return Ok(None);
+        }
+        self.put_plaintext("clock", "probe", b"\n").await?;
+        let metadata = self.operator.stat("clock/probe").await.map_err(|error| store_error("read", "probe", &error))?;
+        Ok(metadata.last_modified().map(|time| time.into_inner().as_millisecond().unsigned_abs()))
+    }
+
     /// Reads a small file that is never encrypted, such as a manifest. Returns `None` if it does not exist.
     pub async fn read_plaintext(&self, directory: &str, file: &str) -> Result<Option<Vec<u8>>, Error> {
         let path = format!("{directory}/{file}");

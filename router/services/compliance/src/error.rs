@@ -25,6 +25,10 @@ pub enum Error {
     #[error(transparent)]
     #[failure(transparent)]
     History(#[from] dnc_history::Error),
+    /// A call's request not to be called cannot be entered.
+    #[error(transparent)]
+    #[failure(transparent)]
+    OptOut(#[from] dnc_optouts::suppress::Error),
     /// Reference: The import with this ID is not a call log.
     #[error("this import is not a call log")]
     #[failure(kind = Precondition, code = "not_a_call_log")]

@@ -1,7 +1,7 @@
 //! Call compliance, based on the audit log: reported calls and their verdicts ([`calls`]), the compliance report
 //! ([`report`]), and the evidence for one number ([`evidence`]).
 //!
-//! This crate stores nothing outside the audit log. [`violations`] defines what counts as a violation. Start at
+//! Besides the opt-outs that calls request, this crate stores nothing outside the audit log. [`violations`] defines what counts as a violation. Start at
 //! [`ComplianceService`].
 
 mod api;
@@ -21,6 +21,7 @@ use std::sync::Arc;
 
 use dnc_audit::Audit;
 use dnc_cluster::SharedCluster;
+use dnc_optouts::suppress::Suppressions;
 
 pub use self::api::ComplianceApi;
 pub use self::calls::import::{CallDestination, CallLog};
@@ -33,6 +34,7 @@ use self::violations::Selection;
 pub struct ComplianceService {
     cluster: SharedCluster,
     audit: Audit,
+    suppressions: Suppressions,
     spool_dir: Arc<Path>,
     known: Arc<parking_lot::Mutex<calls::known::KnownCalls>>,
     markers: Arc<calls::direct::Markers>,
@@ -43,10 +45,11 @@ pub struct ComplianceService {
 
 impl ComplianceService {
     /// Reports sort their records in temporary files in `spool_dir`.
-    pub fn new(cluster: SharedCluster, audit: Audit, spool_dir: &Path) -> Self {
+    pub fn new(cluster: SharedCluster, audit: Audit, suppressions: Suppressions, spool_dir: &Path) -> Self {
         Self {
             cluster,
             audit,
+            suppressions,
             spool_dir: spool_dir.into(),
             known: Arc::default(),
             markers: Arc::new(calls::direct::Markers::new()),

@@ -30,6 +30,7 @@ use tokio::time::Instant;
 pub use self::api::{HistoryApi, require_write};
 pub use self::completed::{CompletedJob, RECORD_TIMEOUT, record_completed};
 pub use self::error::{Error, rejection_kind};
+pub use self::messages::undo_result;
 pub use self::records::{STORED_SCRUB_SOURCE, entry_namespace};
 pub use self::undo::check_reason;
 

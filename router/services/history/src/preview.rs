@@ -32,6 +32,8 @@ impl History {
     }
 
     pub(super) async fn preview(&self, shard: ShardId, command: ShardCommand) -> Result<ShardReply, Error> {
+        let has_level_7 = self.cluster.snapshot().catalog.level >= dnc_core::base::release::LEVEL_7;
+        let command = if has_level_7 { ShardCommand::Level7(Box::new(command)) } else { command };
         match self.query(shard, ShardQuery::Preview(Box::new(command))).await? {
             QueryResponse::Preview(ShardReply::Rejected(rejection)) => Err(Error::Rejected(rejection)),
             QueryResponse::Preview(reply) => Ok(reply),

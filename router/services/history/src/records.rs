@@ -205,6 +205,12 @@ impl History {
         Ok(self.latest(tenant, JobKind::Scrub).await?.iter().any(|job| job.details.source == STORED_SCRUB_SOURCE))
     }
 
+    /// The call log that was withdrawn last, among the latest ones.
+    pub async fn last_withdrawn_log(&self, tenant: TenantId) -> Result<Option<RequestId>, Error> {
+        let jobs = self.latest(tenant, JobKind::Calls).await?;
+        Ok(jobs.iter().filter_map(|job| Some((job.undo.as_ref()?.started_ms, job.id))).max().map(|(_, id)| id))
+    }
+
     /// When a removal file was first applied in full, if it was.
     pub async fn first_removal_ms(&self, tenant: TenantId, sha256: &str) -> Result<Option<u64>, Error> {
         let jobs = if sha256.is_empty() { Vec::new() } else { self.latest(tenant, JobKind::Removals).await? };

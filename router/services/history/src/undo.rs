@@ -13,11 +13,11 @@ use dnc_core::optouts::exemption::SUPERSEDED_REASON;
 use dnc_core::optouts::suppression::Removal;
 use dnc_core::optouts::undo::{Undo, UndoCounts, UndoState, UndoTarget};
 use dnc_core::shard::command::{ShardCommand, ShardReply};
-use dnc_core::shard::job::{Job, JobKind, JobUndo};
+use dnc_core::shard::job::{Job, JobKind, JobUndo, OPT_OUTS_COUNT};
 use dnc_core::shard::number_history::{HistoryQuery, NumberHistory};
 use dnc_core::shard::query::{QueryResponse, ShardQuery};
 use dnc_core::shard::record::Table;
-use dnc_diagnostic::reason;
+use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
 use futures::{StreamExt, stream};
 use tokio::time::{Instant, timeout_at};
@@ -38,41 +38,35 @@ struct UndoRequest {
     reason: String,
     author: String,
     dry_run: bool,
+    /// Leaves out the numbers that have no active opt-out from this import.
+    replaced_by: Option<RequestId>,
 }
 
 impl History {
     /// Undoes an import. Repeating the request finds only what is left.
     pub async fn undo_import(&self, tenant: TenantId, request: v1::UndoImportRequest) -> Result<v1::UndoResult, Error> {
-        let v1::UndoImportRequest { import_id, reason, undone_by: author, dry_run } = request;
+        let v1::UndoImportRequest { import_id, reason, undone_by: author, dry_run, .. } = request.clone();
         check_reason(&reason, &author, dry_run)?;
-        let (job, deadline) = (self.get(tenant, &import_id).await?, Instant::now() + UNDO_TIMEOUT);
-        let (target, tables): (_, &[Table]) = match job.kind {
-            JobKind::OptOuts => (UndoTarget::OptOutImport(job.id), &[Table::Active, Table::Removed]),
-            JobKind::Exemptions => (UndoTarget::ExemptionImport(job.id), &[Table::Exemptions]),
-            JobKind::Reassigned | JobKind::Deactivations => (UndoTarget::AnswerImport(job.id), &[Table::Answers]),
+        let job = self.get(tenant, &import_id).await?;
+        let target = match job.kind {
+            JobKind::OptOuts => UndoTarget::OptOutImport(job.id),
+            JobKind::Exemptions => UndoTarget::ExemptionImport(job.id),
+            JobKind::Reassigned | JobKind::Deactivations => UndoTarget::AnswerImport(job.id),
             kind => return Err(Error::NotUndoable(kind.as_str())),
         };
-        let request = &UndoRequest { tenant, target, reason, author, dry_run };
+        let undo = &UndoRequest { tenant, target, reason, author, dry_run, replaced_by: None };
         // Mark the record first, so that running the import again starts a new one, which this undo does not touch.
-        let job = self.mark(job, request, /* is_complete */ false).await?;
-        let mut shards = stream::iter(0..self.shards())
-            .map(|shard| timeout_at(deadline, self.undo_shard(ShardId(shard), tables, request)))
-            .buffer_unordered(MAX_CONCURRENT_SHARDS);
-        // One unavailable shard does not stop the others.
-        let (mut counts, mut failure) = (UndoCounts::default(), None);
-        while let Some(result) = shards.next().await {
-            match result {
-                Ok(Ok(more)) => counts += more,
-                Ok(Err(error)) => failure = Some(error.to_string()),
-                Err(_) => failure = Some("it reached its time limit".into()),
-            }
-        }
-        if let Some(cause) = failure {
-            return Err(Error::UndoStopped(cause));
-        }
-        let job = self.mark(job, request, /* is_complete */ true).await?;
+        let job = self.mark(job, undo, /* is_complete */ false).await?;
+        // These come first, because they keep exemptions from being restored.
+        let (mut counts, kept) = match job.kind {
+            JobKind::Exemptions => self.undo_stop_requests(&job, &request).await?,
+            _ => Default::default(),
+        };
+        counts += self.undo_shards(undo).await?;
+        let job = self.mark(job, undo, /* is_complete */ true).await?;
         tracing::info!(write = %target.id(), dry_run, ?counts, "undo of an import finished");
         let mut result = undo_result(counts, dry_run);
+        result.diagnostics.extend(kept);
         result.diagnostics.extend(job.details.counts.iter().find(|(name, _)| *name == "refusals").map(|(_, count)| {
             // Reference: The undo takes back the file's refusals, so those numbers can become CLEAR again; import those
             // rows again if they were real.
@@ -81,6 +75,55 @@ impl History {
             ))
         }));
         Ok(result)
+    }
+
+    /// Takes back the opt-outs of a call log or an exemption file, as far as the request says. Returns a note if some stay.
+    pub async fn undo_stop_requests(
+        &self,
+        job: &Job,
+        request: &v1::UndoImportRequest,
+    ) -> Result<(UndoCounts, Option<Diagnostic>), Error> {
+        let v1::UndoImportRequest { reason, undone_by: author, dry_run, undo_opt_outs, replaced_by, .. } =
+            request.clone();
+        let replaced_by = (!replaced_by.is_empty()).then(|| parse_id("replaced_by", &replaced_by)).transpose()?;
+        let (target, replaced_by) =
+            (UndoTarget::OptOutImport(job.id), replaced_by.filter(|id| *id != job.id && !undo_opt_outs));
+        let undo = UndoRequest { tenant: job.tenant, target, reason, author, dry_run, replaced_by };
+        let counts =
+            if undo_opt_outs || replaced_by.is_some() { self.undo_shards(&undo).await? } else { Default::default() };
+        let entered =
+            job.details.counts.iter().find(|(name, count)| name == OPT_OUTS_COUNT && *count > 0 && !undo_opt_outs);
+        Ok((
+            counts,
+            entered.map(|(_, count)| {
+                // Reference: The opt-outs that this import's requests not to be called added stay, unless the undo is
+                // repeated with `undo_opt_outs`.
+                reason!("opt_outs_stay", count = *count)
+                    .message(format!("opt-outs from this import's requests not to be called, which stay: {count}"))
+            }),
+        ))
+    }
+
+    /// One unavailable shard does not stop the others.
+    async fn undo_shards(&self, request: &UndoRequest) -> Result<UndoCounts, Error> {
+        let deadline = Instant::now() + UNDO_TIMEOUT;
+        let tables: &[Table] = match request.target {
+            UndoTarget::OptOut(_) | UndoTarget::OptOutImport(_) => &[Table::Active, Table::Removed],
+            UndoTarget::ExemptionImport(_) => &[Table::Exemptions],
+            UndoTarget::AnswerImport(_) => &[Table::Answers],
+        };
+        let mut shards = stream::iter(0..self.shards())
+            .map(|shard| timeout_at(deadline, self.undo_shard(ShardId(shard), tables, request)))
+            .buffer_unordered(MAX_CONCURRENT_SHARDS);
+        let (mut counts, mut failure) = (UndoCounts::default(), None);
+        while let Some(result) = shards.next().await {
+            match result {
+                Ok(Ok(more)) => counts += more,
+                Ok(Err(error)) => failure = Some(error.to_string()),
+                Err(_) => failure = Some("it reached its time limit".into()),
+            }
+        }
+        failure.map_or(Ok(counts), |cause| Err(Error::UndoStopped(cause)))
     }
 
     /// Undoes one opt-out, whether it is active or removed.
@@ -96,7 +139,7 @@ impl History {
         self.require_ready().await?;
         let shard = ShardId(number.block().shard(self.shards()));
         let target = UndoTarget::OptOut(select_opt_out(&self.number_history(tenant, number).await?, id)?);
-        let request = UndoRequest { tenant, target, reason, author, dry_run };
+        let request = UndoRequest { tenant, target, reason, author, dry_run, replaced_by: None };
         Ok(undo_result(self.undo_numbers(shard, [number].into(), &request).await?, dry_run))
     }
 
@@ -130,7 +173,13 @@ impl History {
             let mut from = None;
             loop {
                 let page = self.query(shard, ShardQuery::ImportedNumbers { tenant, import, table, from }).await?;
-                let QueryResponse::ImportedNumbers { numbers, next } = page else { return Err(Error::Unexpected) };
+                let QueryResponse::ImportedNumbers { mut numbers, next } = page else { return Err(Error::Unexpected) };
+                for number in Vec::from_iter(numbers.iter().copied().filter(|_| request.replaced_by.is_some())) {
+                    let opt_outs = self.number_history(tenant, number).await?.opt_outs;
+                    if !opt_outs.iter().any(|(_, entry, end)| end.is_none() && entry.import == request.replaced_by) {
+                        numbers.remove(&number);
+                    }
+                }
                 if !numbers.is_empty() {
                     counts += self.undo_numbers(shard, numbers, request).await?;
                 }
@@ -174,7 +223,14 @@ impl History {
             return Ok(0);
         }
         let (reason, removed_by) = (SUPERSEDED_REASON.into(), undo.author.clone());
-        let removal = Removal { request: None, reason, removed_by, removed_ms: now_ms(), undo: UndoState::Final };
+        let removal = Removal {
+            request: None,
+            reason,
+            removed_by,
+            removed_ms: now_ms(),
+            undo: UndoState::Final,
+            opted_in_ms: None,
+        };
         for &number in &undo.numbers {
             let all = self.number_history(tenant, number).await?.exemptions.into_iter();
             let restored = all.filter(|(exemption, end)| {

@@ -6,6 +6,7 @@ use dnc_core::base::failure::MAX_ID_BYTES;
 use dnc_core::base::ids::{RequestId, TenantId};
 use dnc_core::number::jurisdiction::Jurisdiction;
 use dnc_core::optouts::suppression::{EARLIER_REQUEST_FIELD, MAX_TEXT_BYTES};
+use dnc_core::policy::LAW;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::{Field, LineError, Record, TimeParser, ValueFormats, is_placeholder_date, plain_name};
 use dnc_optouts::suppress::{Addition, parse_addition, parse_requested_at};
@@ -94,7 +95,7 @@ impl FieldMapper {
     /// Returns the error with which the cluster would reject the row's values. An invalid default is not the row's error.
     pub(super) fn validate(&self, row: &NumberRow) -> Option<Diagnostic> {
         row.record.values().next()?;
-        let error = parse_addition(self.to_request(row), RequestId(0), TenantId(0), self.now_ms).err()?;
+        let error = parse_addition(self.to_request(row), RequestId(0), TenantId(0), &LAW, self.now_ms).err()?;
         row.record
             .values()
             .any(|(column, _)| column.field.name() == error.field)

@@ -32,6 +32,7 @@ mod snapshot;
 mod telemetry;
 #[cfg(test)]
 mod tests;
+mod time_sources;
 mod upgrade;
 mod voters;
 mod zones;

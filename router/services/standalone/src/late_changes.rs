@@ -56,6 +56,7 @@ pub fn changed_settings(catalog: &Catalog) -> Vec<(u64, String)> {
         NoTenant(id) | Tenant(id, _) => Some(format!("the policies or settings of {}", catalog.tenants.get(id)?.name)),
         NoRule(id) => Some(format!("the new rule {id}")),
         Rule(rule) => Some(format!("the rule {}", rule.id)),
+        Law(_) => Some("the law table".into()),
         RestoreUnconfirmed(_) | UnconfirmedShards(_) => None,
     };
     let steps = catalog.history.steps.values();

@@ -223,8 +223,12 @@ impl StandaloneApi {
             // The archiver then opens a new log, which starts with a gap.
             commit::propose(cluster, &Change::CloseAudit, commit::deadline()).await?;
         } else {
-            let patch =
-                v1::PoliciesPatch { hours: "enforce".into(), state_rules: "enforce".into(), ..Default::default() };
+            let patch = v1::PoliciesPatch {
+                hours: "enforce".into(),
+                state_rules: "enforce".into(),
+                enforce_recorded_voice: Some(true),
+                ..Default::default()
+            };
             dnc_tenants::Tenants::new(cluster.clone()).patch_policies(DEFAULT_TENANT_ID, &patch).await?;
         }
         let has_admin = has_admin(cluster);

@@ -41,8 +41,8 @@ pub fn coverage(catalog: &Catalog, tenant: TenantId, today: Date) -> v1::TenantC
 fn list_coverage(registry: &Registry, is_subscribed: impl Fn(Area) -> bool, today: Date) -> v1::ListCoverage {
     let (registry_coverage, content) =
         (RegistryCoverage::from_registry(registry), registry.active_version().map(|(_, content)| content));
-    let max_age = i64::from(registry.settings.max_age_days);
-    let days_left = |source: &SourceFile| registry.kind.can_expire().then(|| max_age - source.age_days(today));
+    let limit = registry.settings.age_limit();
+    let days_left = |source: &SourceFile| registry.kind.can_expire().then(|| limit.days_left(source.list_date, today));
     let covers_everywhere = content.is_some_and(|content| matches!(content.coverage, Coverage::Everywhere(_)));
     let mut regions: BTreeMap<Option<Jurisdiction>, v1::RegionCoverage> = BTreeMap::new();
     let mut sources = Vec::new();
@@ -87,7 +87,7 @@ fn list_coverage(registry: &Registry, is_subscribed: impl Fn(Area) -> bool, toda
         state: state.into(),
         numbers: content.map_or(0, |content| content.numbers),
         oldest_list_date: oldest.map(|source| source.list_date.to_string()).unwrap_or_default(),
-        max_age_days: registry.settings.max_age_days.into(),
+        max_age_days: oldest.map_or(limit.max_age_days.into(), |source| limit.days_for(source.list_date) as u32),
         days_left,
         expires_at: expires_on.map(|day| format!("{day}T00:00:00Z")).unwrap_or_default(),
         covers_everywhere,

@@ -30,7 +30,7 @@ pub fn visible_registries<'a>(catalog: &'a Catalog, scope: ReportScope) -> impl 
 
 /// Returns the age of the lists in a registry's active version.
 pub fn list_age(registry: &Registry, today: Date) -> v1::ListAge {
-    let max_age_days = i64::from(registry.settings.max_age_days);
+    let limit = registry.settings.age_limit();
     let mut age = v1::ListAge {
         registry: registry.name.clone(),
         r#type: registry.kind.as_str().into(),
@@ -53,10 +53,12 @@ pub fn list_age(registry: &Registry, today: Date) -> v1::ListAge {
     };
     let dates = || sources.iter().map(|source| source.list_date);
     age.oldest_list_date = dates().min().map(|date| date.to_string());
+    age.max_age_days = dates().min().map_or(age.max_age_days, |date| limit.days_for(date) as u32);
     age.newest_list_date = dates().max().map(|date| date.to_string());
     age.age_days = sources.iter().map(|source| source.age_days(today)).max();
     if !age.covers_everywhere {
-        age.stale_areas = saturating_u32(sources.iter().filter(|source| source.age_days(today) > max_age_days).count());
+        age.stale_areas =
+            saturating_u32(sources.iter().filter(|source| limit.days_left(source.list_date, today) < 0).count());
     }
     age
 }

@@ -11,6 +11,7 @@
 
 mod api;
 pub mod keys;
+mod law;
 mod patch;
 mod policies;
 pub mod rollout;
@@ -23,7 +24,7 @@ use dnc_cluster::SharedCluster;
 use dnc_cluster::commit::{self, ChangeError, MAX_CONFLICT_RETRIES};
 use dnc_core::base::failure::{Failure, InvalidField};
 use dnc_core::base::ids::TenantId;
-use dnc_core::base::release::{LEVEL_5, LEVEL_6};
+use dnc_core::base::release::LEVEL_5;
 use dnc_core::catalog::access::{Access, AccessDeniedError, Principal};
 use dnc_core::catalog::tenant::{DEFAULT_TENANT_ID, ListTerms, SettingsPatch, Tenant};
 use dnc_core::catalog::{Catalog, CatalogRejection, Change, Decision};
@@ -78,6 +79,14 @@ pub enum Error {
     #[error("this setting needs feature level {LEVEL_5}; `dnc cluster upgrade` shows the remaining steps")]
     #[failure(kind = Precondition, code = "upgrade_required")]
     NotUpgraded,
+    /// Reference: The law table may allow calls that are forbidden now; review its preview, and set `allow_loosening`.
+    #[error("this law table may allow calls that are forbidden now: review the preview, and set `allow_loosening`")]
+    #[failure(kind = Precondition, code = "loosening_not_confirmed")]
+    LoosensLaw,
+    /// Reference: No import of a law table is left to undo.
+    #[error("no import of a law table is left to undo")]
+    #[failure(kind = Precondition, code = "no_law_import")]
+    NoLawImport,
     /// The change was not committed, or not confirmed by every shard.
     #[error(transparent)]
     #[failure(transparent)]
@@ -192,13 +201,18 @@ impl Tenants {
     /// Changes a tenant's policies, or the rules of all tenants. When it returns, no router uses the old ones.
     pub async fn patch_policies(&self, id: TenantId, request: &v1::PoliciesPatch) -> Result<TenantSnapshot, Error> {
         let build_patch = |catalog: &Catalog, current: &Tenant| {
-            let mut options = crate::policies::apply(current.options.clone(), request, dnc_clock::timestamp())?;
+            let mut options = crate::policies::apply(
+                current.options.clone(),
+                request,
+                catalog.tenants.law(),
+                dnc_clock::timestamp(),
+            )?;
             if request.accept_attempt_gap {
                 options.policies.attempts.accepted_gap = catalog.attempt_gap();
             }
-            if catalog.level < LEVEL_6 && options.has_level_6_policies() {
-                let rejection = CatalogRejection::LevelTooLow { current: catalog.level, needed: LEVEL_6 };
-                return Err(commit::ChangeError::Rejected(rejection).into());
+            let needed = options.policies_level();
+            if catalog.level < needed {
+                return Err(CatalogRejection::LevelTooLow { current: catalog.level, needed }.into());
             }
             Ok(SettingsPatch { options: Some(options), ..SettingsPatch::new(current.id, Some(current.edition)) })
         };

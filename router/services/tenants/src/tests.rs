@@ -239,6 +239,6 @@ async fn a_policy_change_waits_for_the_feature_level_of_a_new_cluster() {
 
     let mut change = std::pin::pin!(tenants.patch_policies(DEFAULT_TENANT_ID, &request));
     tokio::time::timeout(std::time::Duration::from_secs(1), &mut change).await.expect_err("the change should wait");
-    fake.change(Change::RaiseLevel { to: LEVEL_6 });
+    fake.change(Change::RaiseLevel { to: dnc_core::base::release::LEVEL_6 });
     change.await.expect("the level has risen");
 }

@@ -113,6 +113,7 @@ impl EntryWriter<'_> {
         Some(match *command {
             ShardCommand::Suppress(ref addition) => self.suppress(addition),
             ShardCommand::SuppressMany { request, ref additions } => self.suppress_many(request, additions),
+            ShardCommand::SuppressRows { request, ref additions } => self.suppress_rows(request, additions),
             ShardCommand::Unsuppress { request, number, registry, tenant, ref entries, ref removal } => {
                 self.unsuppress(request, Target { number, registry, tenant }, entries, removal)
             }
@@ -183,6 +184,13 @@ impl EntryWriter<'_> {
             _ => new.len() as u64,
         };
         Ok(self.requests.record(key, fingerprint, ShardReply::SuppressedMany { added, exemptions_ended }))
+    }
+
+    /// The fake keeps no history, so it has no imports whose rows could repeat an entry.
+    fn suppress_rows(&mut self, request: RequestId, additions: &[Addition]) -> ApplyResult {
+        let reply = self.suppress_many(request, additions)?.into_additions();
+        let (added, repeats, exemptions_ended) = reply.expect("the reply to `SuppressMany`");
+        Ok(ShardReply::SuppressedRows { added, repeats, exemptions_ended })
     }
 
     fn unsuppress(&mut self, request: RequestId, target: Target, ids: &[RequestId], removal: &Removal) -> ApplyResult {

@@ -16,6 +16,7 @@ function send(fields, request) {
     replace: !!(replace || revoke),
     revoke_absent: !!revoke,
     partial: !!partial,
+    no_opt_outs: !!fields.no_opt_outs,
     granted_by: recordedName(fields) || 'preview',
   };
   return call('POST /api/v1/dnc/exemptions/upload', request(query));
@@ -29,6 +30,7 @@ export function exemptionImporter(page, changed) {
     field('Skip invalid rows', 'partial', { type: 'checkbox' }),
     field("Withdraw this system's exemptions that are not in the file", 'replace', { type: 'checkbox' }),
     field('Treat people who left the file as revoked, in every system', 'revoke_absent', { type: 'checkbox' }),
+    field('Add no opt-outs for rows that say not to call', 'no_opt_outs', { type: 'checkbox' }),
   ];
   const accepts = 'CSV or Excel. You get a preview first.';
   return importer(

@@ -12,6 +12,9 @@ export const MODES = [
   ['off', 'Do not check'],
 ];
 
+const AUTODIALER =
+  'Under federal law, an autodialer uses a random or sequential number generator, and needs written consent for sales calls to cell phones. So that choice blocks cold calls once consent is enforced. A dialer that only calls from your list is usually not one, but Florida, Maryland and Oklahoma count automated dialing more broadly: ask counsel before you call there.';
+
 /** @param {object} json */
 export const patchPolicies = (json) => call('PATCH /api/v1/dnc/policies', { json, seconds: 40 });
 
@@ -52,13 +55,16 @@ export function settings(policies, change) {
       ],
       { value: own?.channel },
     ),
-    html`<div class="wide"></div>`,
+    html`<div class="wide">${hint(AUTODIALER)}</div>`,
     select('Outside calling hours', 'hours', MODES, { value: policies.hours }),
     select('Without the required consent', 'consent', MODES, { value: policies.consent }),
     select('Against a state rule', 'state_rules', MODES, { value: policies.state_rules }),
     may('dnc:write') ? submit('Save') : '',
   );
   return [
+    policies.enforce_recorded_voice && policies.consent === 'report'
+      ? hint('A call that your dialer describes as a recording or an AI voice is blocked without consent.')
+      : '',
     hint(
       'Federal and state hours are built in. With “Only warn”, agents see a warning, but your dialer is still told that it may call.',
     ),

@@ -1,11 +1,12 @@
 // The router's findings, each with the page that fixes it instead of a shell command.
 
 import { is } from '../../advice.js';
-import { listed, some, time } from '../../format.js';
+import { call } from '../../api.js';
+import { date, day, listed, some, time } from '../../format.js';
 import { icon } from '../../icons.js';
 import { placeName, statesWithoutList } from '../../places.js';
 import { may, session } from '../../session.js';
-import { hint, html, link } from '../../ui.js';
+import { button, hint, html, link } from '../../ui.js';
 import { listName, sentence } from '../../words.js';
 import { areaCodes, expiredPart, nextExpiration } from '../lists/age.js';
 
@@ -102,6 +103,18 @@ function describe(finding, list) {
       'A restore is not confirmed yet',
       'Numbers are blocked until the changes since the backup are re-entered and confirmed.',
     ];
+  if (code === 'clock_blocks_calls') {
+    const { states: limited } = /** @type {{ states: string[] }} */ (finding.params);
+    return [
+      `Calls with an attempt limit are blocked${limited.length ? ` in ${listed(limited.map(placeName))}` : ''}`,
+      'The server was off for over a day, or its clock jumped. Confirm the date to allow them again.',
+    ];
+  }
+  if (is(finding, 'clock_jumped'))
+    return [
+      'The date is not confirmed',
+      'The server was off for over a day, or its clock jumped. Nothing expires or is deleted until you confirm the date.',
+    ];
   if (code === 'backup_off') return ['Automatic backups are off', 'If the servers are lost, so are your opt-outs.'];
   const [title, ...rest] = sentence(message).split(': ');
   // The fix is for an operator, and is usually a command.
@@ -116,8 +129,22 @@ function describe(finding, list) {
   ];
 }
 
-/** @param {Api.Finding[]} all @param {Api.ListCoverage[]} lists */
-export function findings(all, lists) {
+/** The browser's date is the second opinion. @param {Changes} change */
+const confirmClock = (change) =>
+  change.ask(
+    {
+      title: `Is today ${date(day())}?`,
+      text: 'Expired opt-outs and old records are removed again 7 days after you confirm.',
+      action: 'Confirm the date',
+    },
+    async () => {
+      await call('POST /api/v1/cluster/clock/confirm', { json: { date: day() } });
+      return 'The date is confirmed.';
+    },
+  );
+
+/** @param {Api.Finding[]} all @param {Api.ListCoverage[]} lists @param {Changes} change */
+export function findings(all, lists, change) {
   /** @param {Api.Finding} it */
   function item(it) {
     const [tone, symbol] = MARKS[it.severity];
@@ -128,10 +155,13 @@ export function findings(all, lists) {
     const topic = is(it, 'restore_unconfirmed') ? 'backup' : it.code;
     const [, text = '', path = ''] = FIXES.find(([pattern]) => pattern.test(topic)) ?? [];
     const mayFix = path !== '#/lists' || (may('dnc:write') && (may('cluster-wide') || it.code.startsWith('rollout_')));
+    const confirms = is(it, 'clock_blocks_calls', 'clock_jumped') && may('cluster:admin', 'cluster-wide');
     const action =
+      (confirms && button('Confirm the date', () => confirmClock(change))) ||
       (mayFix && link(text, path, { handover: isAboutList(it) ? (it.subject ?? '') : '', style: 'button' })) ||
       hint('Ask the person who runs dnc.');
     return html`<li class=${tone}>${icon(symbol)}<div><b>${title}</b>${hint(detail)}</div>${action}</li>`;
   }
-  return html`<ul class="facts">${all.map(item)}</ul>`;
+  const blocksCalls = all.some((it) => it.code === 'clock_blocks_calls');
+  return html`<ul class="facts">${all.filter((it) => !blocksCalls || !is(it, 'clock_jumped')).map(item)}</ul>`;
 }

@@ -1,6 +1,7 @@
 // The start page: whether we can call, what needs attention, and today's figures.
 
 import { call } from '../../api.js';
+import { changes } from '../../changes.js';
 import { count, day } from '../../format.js';
 import { may } from '../../session.js';
 import { card, cardWith, columns, hint, html, link, shown, table } from '../../ui.js';
@@ -79,6 +80,7 @@ export default function overview(page) {
     const isSetUp = hasTechnology(policies.defaults);
     return { groups, lists, settings, policies, isSetUp, findings: ofThisTenant(all.findings, lists) };
   });
+  const change = changes(page, () => facts.refresh());
   const counts = page.poll(15, (signal) => call('GET /api/v1/dnc/activity', { signal }));
   const steps = may('dnc:write') ? page.poll(30, progress) : undefined;
   const charts = activity(page, counts);
@@ -100,7 +102,10 @@ export default function overview(page) {
   return () => [
     html`<div role="status">${shown(facts, readiness)}</div>`,
     steps?.value && setup(steps.value),
-    facts.value?.findings.length ? card('Needs attention', findings(facts.value.findings, facts.value.lists)) : '',
+    facts.value?.findings.length
+      ? card('Needs attention', findings(facts.value.findings, facts.value.lists, change))
+      : '',
+    change.view(),
     charts(),
     columns(facts.value && ages(facts.value), records?.(counts.value?.active_opt_outs)),
   ];

@@ -12,6 +12,9 @@ import { areaCodes } from '../lists/age.js';
 /** Consent "blocks nearly everything" from this share of the area codes on. */
 const NEARLY_ALL = 0.9;
 
+/** @type {Record<string, string>} */
+const DOUBTS = { clock_unconfirmed: 'the date is not confirmed', counts_lost: 'a restore lost the counts' };
+
 const areasOf = (/** @type {Groups} */ groups) => groups.flatMap((it) => it.areas).sort();
 const placesOf = (/** @type {Groups} */ groups) => [...new Set(groups.map((it) => placeName(it.region)))].sort();
 const paragraph = (/** @type {unknown[]} */ ...content) => html`<p>${content}</p>`;
@@ -75,6 +78,7 @@ export function readiness({ groups, lists, findings, settings, policies, isSetUp
   const needConsent = verified.filter((it) => it.lacks_consent);
   const unchecked = policies.state_rules === 'off' ? findings.flatMap(statesWithoutList) : [];
   const needList = verified.filter((it) => it.lacks_state_list || unchecked.includes(it.region));
+  const uncounted = verified.filter((it) => it.attempts_doubt);
   const current = lists.filter((it) => it.type === 'federal').flatMap((it) => areaCodes(it, 'current'));
   const effect = (/** @type {string} */ mode) => (mode === 'enforce' ? 'are blocked' : 'are not blocked');
   const details = [
@@ -91,6 +95,11 @@ export function readiness({ groups, lists, findings, settings, policies, isSetUp
       ? paragraph(
           `Your kind of call needs consent in ${listed(placesOf(needConsent))}, at least to wireless numbers. Calls without it ${effect(policies.consent)}. `,
           link('Import your consent records', '#/exemptions/import'),
+        )
+      : '',
+    uncounted.length
+      ? paragraph(
+          `Attempts cannot be counted in ${listed(placesOf(uncounted))}, because ${DOUBTS[uncounted[0].attempts_doubt ?? '']}. Calls there ${effect(policies.attempts)}.`,
         )
       : '',
     closed.length ? closedText(closed) : '',
@@ -117,7 +126,8 @@ export function readiness({ groups, lists, findings, settings, policies, isSetUp
   if (!open.length && verified.some((it) => it.verdict === 'CLEAR' && it.hours.allowed))
     return warning('Calls to new leads are not blocked, but may break the law');
   if (!open.length) return warning("You can't call new leads right now");
-  if (blocked.length || needList.length || needConsent.length) return warning('You can call, but not everywhere');
+  if (blocked.length || needList.length || needConsent.length || uncounted.length)
+    return warning('You can call, but not everywhere');
   if (findings.some((it) => it.code === 'list_never_loaded')) return warning('Load the litigator list before you call');
   const where = closed.length ? `in ${areasOf(open).length} of ${areasOf(groups).length} area codes` : 'right now';
   return status('good', 'check', `You can call ${where}`, details);

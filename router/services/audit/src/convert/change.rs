@@ -48,6 +48,9 @@ pub fn change_outcome(change: &Change, catalog: &Catalog) -> RecordOutcome {
         Change::SetWebhook { name, webhook, .. } => with_webhook(outcome("webhook_set").with("webhook", name), webhook),
         Change::RemoveWebhook { name, .. } => outcome("webhook_removed").with("webhook", name),
         Change::ObserveClock { now_ms, .. } => outcome("clock_confirmed").with("time", format_rfc3339(*now_ms)),
+        Change::AttestClock { now_ms, source } => {
+            outcome("clock_attested").with("time", format_rfc3339(*now_ms)).with("source", source)
+        }
         Change::CloseAudit => outcome("audit_closed"),
         Change::AddRule(rule) => outcome("rule_added")
             .with("rule_id", rule.id)
@@ -65,6 +68,13 @@ pub fn change_outcome(change: &Change, catalog: &Catalog) -> RecordOutcome {
             .with("user", &user.name)
             .with("role", user.role)
             .with("cluster_wide", user.tenant.is_none()),
+        Change::SetLaw { table, is_undo, .. } => {
+            let outcome = outcome(if *is_undo { "law_import_undone" } else { "law_imported" });
+            match table {
+                Some(table) => outcome.with("law_version", table.version()).with("law_table", table.text()),
+                None => outcome.with("law_version", "built_in"),
+            }
+        }
         Change::SetAlerts { .. } => outcome("alerts_set"),
         Change::RevokeKey { key, .. } => outcome("key_revoked").with("api_key", key),
         Change::RegisterNode { addresses, .. } => outcome("node_joined").with("address", &addresses.service),

@@ -38,6 +38,8 @@ pub fn check_outcome(shared: &SharedEvaluation) -> RecordOutcome {
     let missing =
         comma_list(proto.missing.iter().map(|list| format!("{} {}", list.registry, list.fault).trim().to_owned()));
     let outcome = outcome.with("exemption_id", exemption.id).with("ground", exemption.ground).with("missing", missing);
+    let outcome =
+        outcome.with(policy::CONSENT_INSTEAD_OF_LIST, or_empty(evaluation.has_consent_instead_of_list.then_some(true)));
     let outcome = evaluation.state_rules.iter().fold(outcome, policy::with_state_rules);
     let outcome = evaluation.attempts.as_deref().into_iter().fold(outcome, policy::with_attempts);
     outcome.with(VALID_UNTIL, or_empty(evaluation.valid_until_ms.map(format_rfc3339)))

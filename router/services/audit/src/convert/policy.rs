@@ -29,6 +29,8 @@ pub const CONSENT_RECORDED: &str = "consent_recorded";
 pub const STATE_RULES: &str = "state_rules";
 pub const STATE_RULES_MODE: &str = "state_rules_mode";
 pub const STATE_FINDINGS: &str = "state_findings";
+/// Set if written consent made up for a state's list.
+pub const CONSENT_INSTEAD_OF_LIST: &str = "consent_instead_of_list";
 /// Has the same values as [`HOURS`], and is set only for a check that has a limit.
 pub const ATTEMPTS: &str = "attempts";
 pub const ATTEMPTS_MODE: &str = "attempts_mode";

@@ -16,6 +16,7 @@ pub(super) fn with_settings(outcome: RecordOutcome, settings: &Settings) -> Reco
         .with("enabled", settings.enabled)
         .with("jurisdiction", &settings.jurisdiction)
         .with("max_age_days", settings.max_age_days)
+        .with("grace_days", or_empty(Some(settings.grace_days).filter(|days| *days > 0)))
         .with("months_after_purchase", settings.exemption_months.purchase)
         .with("months_after_inquiry", settings.exemption_months.inquiry)
         .with("source", or_empty(source))

@@ -95,6 +95,7 @@ impl Location {
             verified_ms: self.now_ms,
             details: Vec::new(),
             import: None,
+            repeats: None,
         };
         let registry = self.catalog().registry_named("internal").expect("a registry").id;
         Record::Suppression { number: number(), registry, suppression, removal: None }
@@ -249,7 +250,7 @@ async fn a_logged_removal_supersedes_only_the_opt_out_that_it_knew() {
     let (mut record, at_ms) = (location.opt_out(0), location.now_ms);
     let (reason, removed_by, undo) = Default::default();
     *record.removal_mut().expect("an entry") =
-        Some(Removal { request: None, reason, removed_by, removed_ms: at_ms, undo });
+        Some(Removal { request: None, reason, removed_by, removed_ms: at_ms, undo, opted_in_ms: None });
     let change = EntryChange { at_ms, kind: ChangeKind::Ended, record: record.clone() };
     location.log().append_for_test(&mut location.checkpoint, vec![change], None, at_ms).await;
     let removed = RemovedOptOuts::read(&location.plan().await.expect("a plan").replay).await.expect("a log");

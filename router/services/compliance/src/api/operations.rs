@@ -127,8 +127,17 @@ impl ComplianceApi {
         if !header.replace.is_empty() {
             dnc_history::require_write(call)?;
         }
-        let v1::UploadCallsHeader { set, dry_run, replace: replaces, reason, .. } = header;
-        let log = CallLog { file, defaults: split_items(&set), dry_run, max_reject_bytes: 1 << 20, replaces, reason };
+        let v1::UploadCallsHeader { set, dry_run, replace: replaces, reason, undo_opt_outs, no_opt_outs, .. } = header;
+        let log = CallLog {
+            file,
+            defaults: split_items(&set),
+            dry_run,
+            max_reject_bytes: 1 << 20,
+            replaces,
+            reason,
+            undo_opt_outs,
+            no_opt_outs,
+        };
         let history = History::new(call.cluster.clone(), call.settings.write_timeout);
         Ok(log.import(&LocalDestination { compliance: &self.compliance, call, tenant, history }).await?)
     }

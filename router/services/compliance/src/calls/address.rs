@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use dnc_core::number::PhoneNumber;
-use dnc_core::policy::{Address, Location, LocationId};
+use dnc_core::policy::{Address, LAW, Location, LocationId, parse_state};
 use dnc_files::{AddressPart, Field, Record};
 use dnc_proto::v1::MadeCall;
 use jiff::Timestamp;
@@ -45,13 +45,15 @@ pub fn set_address(call: &mut MadeCall, record: &Record, number: PhoneNumber, ti
 }
 
 fn agrees(call: &MadeCall, part: AddressPart<'_>, by_number: LocationId, time: Timestamp) -> bool {
-    let locate = |state, zip, zone| Address::parse(state, zip, zone).unwrap_or_default().locate(by_number);
+    let locate = |state, zip, zone| Address::parse(state, zip, zone).unwrap_or_default().locate(by_number, &LAW);
     let offsets = |location: &Location, time| {
         BTreeSet::from_iter(location.zones().into_iter().map(|zone| zone.rules().to_offset(time).seconds() / 60))
     };
     let own = locate(&call.state, &call.zip, &call.time_zone);
     let (other, has_state) = match part {
-        AddressPart::State(state) => (locate(state, "", ""), true),
+        AddressPart::State(state) => {
+            (parse_state(state).map_or_else(|_| locate("", "", ""), Location::for_state), true)
+        }
         AddressPart::Zip(zip) => (locate("", zip, ""), true),
         AddressPart::Zone(zone) => (locate("", "", zone), false),
         AddressPart::UtcOffset(minutes) => {

@@ -8,10 +8,14 @@ use dnc_cluster::actor;
 use dnc_cluster::attempts::AttemptClient;
 use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::base::ids::TenantId;
-use dnc_core::base::release::LEVEL_6;
+use dnc_core::base::release::{LEVEL_6, LEVEL_7};
 use dnc_core::catalog::view::View;
 use dnc_core::policy::{CallProfile, PolicyMode, Rulebook};
-use dnc_core::shard::attempts::{AttemptAction, AttemptReply, AttemptRequest, CallKey, CallTags};
+use dnc_core::shard::attempts::{
+    AttemptAction, AttemptReply, AttemptRequest, CallKey, CallTags, LogTags, MAX_ZONE_SHIFT,
+};
+use dnc_core::shard::job::Job;
+use dnc_history::History;
 use dnc_pipeline::AuditSink;
 use dnc_proof::facts::RecordOutcome;
 use dnc_proto::v1;
@@ -23,7 +27,13 @@ use super::details::{NOT_DIALED, OTHER};
 use crate::{ComplianceService, Error};
 
 /// The requests that count the calls that are still within the window of a limit.
-pub(super) fn requests(view: &View, tenant: TenantId, calls: &[ReportedCall], now_ms: u64) -> Vec<AttemptRequest> {
+pub(super) fn requests(
+    view: &View,
+    tenant: TenantId,
+    calls: &[ReportedCall],
+    log: Option<LogTags>,
+    now_ms: u64,
+) -> Vec<AttemptRequest> {
     let options = view.tenant(tenant).map(|tenant| &tenant.options);
     let Some(options) = options.filter(|options| options.policies.attempts.mode != PolicyMode::Off) else {
         return Vec::new();
@@ -46,7 +56,8 @@ pub(super) fn requests(view: &View, tenant: TenantId, calls: &[ReportedCall], no
         let request = AttemptRequest {
             tenant,
             number: call.number,
-            action: AttemptAction::Report(call.end_ms()),
+            action: log
+                .map_or(AttemptAction::Report(call.end_ms()), |log| AttemptAction::ReportFromLog(call.end_ms(), log)),
             id: call.at_ms / 1_000 + if call.lacks_seconds { *ordinal << 40 } else { 0 },
             call: CallKey::new(&call.id),
             at_ms: call.at_ms,
@@ -54,12 +65,34 @@ pub(super) fn requests(view: &View, tenant: TenantId, calls: &[ReportedCall], no
             // The address may be corrected before the next call, so this one counts in every state.
             limits: rules.iter().filter_map(|rule| rule.limit(options, tags)).collect(),
         };
-        (!request.limits.is_empty() && call.end_ms() + request.longest_window_ms() > now_ms).then_some(request)
+        // The replaced log may have put the call within the window.
+        let shift_ms = if log.is_some_and(LogTags::is_correction) { MAX_ZONE_SHIFT.as_millis() as u64 } else { 0 };
+        (!request.limits.is_empty() && call.end_ms() + shift_ms + request.longest_window_ms() > now_ms)
+            .then_some(request)
     };
     calls.iter().filter_map(request).collect()
 }
 
 impl ComplianceService {
+    /// Identifies a call log and the one that it corrects: the one that it replaces, or else the last withdrawn one.
+    pub(super) async fn attempt_log(
+        &self,
+        tenant: TenantId,
+        import: Option<&Job>,
+        replaces: &str,
+        timeout: Duration,
+    ) -> Result<Option<LogTags>, Error> {
+        let catalog = &self.cluster.snapshot().catalog;
+        let counts =
+            catalog.tenants.get(&tenant).is_some_and(|it| it.options.policies.attempts.mode != PolicyMode::Off);
+        let Some(job) = import.filter(|_| counts && catalog.level >= LEVEL_7) else { return Ok(None) };
+        let replaced = match replaces.parse() {
+            Ok(id) if job.details.replace => Some(id),
+            _ => History::new(self.cluster.clone(), timeout).last_withdrawn_log(tenant).await?,
+        };
+        Ok(Some(LogTags::new(job.id, replaced)))
+    }
+
     /// Fails unless every request is applied. A retry is safe.
     pub(super) async fn send_attempts(
         &self,

@@ -52,6 +52,7 @@ impl ComplianceService {
         if job.kind != JobKind::Calls {
             return Ok(history.undo_import(tenant, request).await?);
         }
+        let (opt_outs, kept) = history.undo_stop_requests(&job, &request).await?;
         let v1::UndoImportRequest { reason, undone_by, dry_run, .. } = request;
         let first_call = job.details.source.split_once(" at ").map_or("", |(_, time)| time);
         let requests = count(&job, &[super::import::REQUESTS_COUNT]);
@@ -66,7 +67,7 @@ impl ComplianceService {
                 job.id
             ))
         });
-        let warning = (requests > 0).then(|| {
+        let warning = (requests > 0 && kept.is_none()).then(|| {
             // Reference: The withdrawn call log has requests not to be called, which still count; enter them as
             // opt-outs, or dismiss them.
             reason!("call_requests_kept", count = requests).message(format!(
@@ -96,8 +97,8 @@ impl ComplianceService {
             dry_run,
             calls_withdrawn,
             rows_dismissed,
-            diagnostics: [note].into_iter().chain(earlier).chain(warning).chain(original).collect(),
-            ..Default::default()
+            diagnostics: [note].into_iter().chain(earlier).chain(kept).chain(warning).chain(original).collect(),
+            ..dnc_history::undo_result(opt_outs, dry_run)
         })
     }
 

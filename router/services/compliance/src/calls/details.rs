@@ -64,6 +64,8 @@ pub const BRAND_COLUMN: &str = "brand_column";
 pub const POSSIBLE_KINDS: &str = "possible_kinds";
 /// The attempt limits in effect in any state, because only the call's check may have its address.
 pub const ATTEMPT_LIMITS: &str = "attempt_limits";
+/// With the limits, the states that presume residence from the area code, or `none`.
+pub const PRESUMING_STATES: &str = "presuming_states";
 pub const CASES: &str = "cases";
 
 // Details of a call, and of each of its cases.

@@ -8,7 +8,7 @@ use dnc_audit::Error;
 use dnc_audit::archive::{Log, ScanScope};
 use dnc_clock::{DAY_MS, format_rfc3339};
 use dnc_core::base::ids::{RequestId, TenantId};
-use dnc_files::{is_routine_disposition, is_stop_disposition};
+use dnc_files::{Dispositions, is_routine_disposition, is_stop_disposition};
 use dnc_proof::block::Block;
 use dnc_proof::entry::RecordKind;
 use dnc_proof::facts::{Fact, RecordOutcome};
@@ -50,9 +50,17 @@ impl Markers {
     }
 
     /// The marker to write with these calls, unless the latest one covers them.
-    pub fn needed_for(&self, tenant: TenantId, calls: &[ReportedCall], now_ms: u64) -> Option<(Marker, RecordOutcome)> {
+    pub fn needed_for(
+        &self,
+        tenant: TenantId,
+        calls: &[ReportedCall],
+        known: &Dispositions,
+        now_ms: u64,
+    ) -> Option<(Marker, RecordOutcome)> {
         let mut unknown = BTreeSet::from_iter(calls.iter().filter_map(ReportedCall::disposition));
-        unknown.retain(|text| !is_routine_disposition(text) && !is_stop_disposition(text));
+        unknown.retain(|text| {
+            !is_routine_disposition(text) && !is_stop_disposition(text) && known.meaning(text).is_none()
+        });
         let calls = calls.iter().filter(|call| call.disposition().is_some_and(|text| unknown.contains(text)));
         let first_day_ms = calls.map(|call| call.at_ms / DAY_MS * DAY_MS).min()?;
         let (latest, confirmed_ms) = self.latest.lock().get(&tenant).copied().unwrap_or_default();

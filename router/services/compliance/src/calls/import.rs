@@ -6,6 +6,7 @@ use std::io::{Read, Seek};
 use dnc_api::upload::UploadedFile;
 use dnc_core::base::failure::InvalidField;
 use dnc_core::base::ids::RequestId;
+use dnc_core::shard::job::OPT_OUTS_COUNT;
 use dnc_diagnostic::{Diagnose, Diagnostic, reason};
 use dnc_files::{ReadAs, RejectTable};
 use dnc_imports::upload::describe;
@@ -43,6 +44,10 @@ pub struct CallLog<R> {
     /// The ID of an import to withdraw afterward, and why. Both may be empty.
     pub replaces: String,
     pub reason: String,
+    /// Whether the opt-outs that only the replaced import has are taken back.
+    pub undo_opt_outs: bool,
+    /// Whether requests not to be called add no opt-outs.
+    pub no_opt_outs: bool,
 }
 
 /// The cluster, as a client or a router reaches it.
@@ -63,7 +68,7 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
     /// A replaced import is withdrawn last, so that a failure leaves no call out.
     pub async fn import<D: CallDestination>(self, cluster: &D) -> Result<UploadResult, D::Error> {
         let (withdrawal, dry_run) = (self.withdrawal().map_err(Error::from)?, self.dry_run);
-        let mut replaced = None;
+        let (mut replaced, no_opt_outs, replaces) = (None, self.no_opt_outs, self.replaces.clone());
         if let Some(request) = withdrawal {
             let preview = cluster.undo(v1::UndoImportRequest { dry_run: true, ..request.clone() }).await?;
             replaced = Some(ReplacedImport::new(request, &preview)?);
@@ -96,7 +101,9 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
             unread += batch.unread_rows.len() as u64;
             inbound += batch.unread_rows.iter().filter(|row| row.kind == RowKind::Inbound.as_str()).count() as u64;
             let (import_id, default_fields) = (import_id.clone(), default_fields.clone());
-            add(&mut total, cluster.send(ReportCallLogRequest { import_id, default_fields, ..batch }).await?);
+            let batch =
+                ReportCallLogRequest { import_id, default_fields, no_opt_outs, replaces: replaces.clone(), ..batch };
+            add(&mut total, cluster.send(batch).await?);
         }
         let (result, reader) = reader.await.map_err(Error::from)??;
         send_progress(cluster, &import_id, reader.progress()).await?;
@@ -113,6 +120,7 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
             (total.repeated, total.changed) = (0, 0);
         }
         result.diagnostics.extend(diagnostics.into_iter().chain(notes(&total, unread, inbound)));
+        result.diagnostics.extend(super::requests::notes(reader.requests, &total, (dry_run, no_opt_outs)));
         let skipped = unread.saturating_sub(result.rejected);
         let counts = [
             ("applied", result.applied),
@@ -120,6 +128,7 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
             ("listed", total.listed),
             ("skipped", skipped),
             (REQUESTS_COUNT, reader.requests),
+            (OPT_OUTS_COUNT, total.opt_outs),
         ];
         let counts = counts.map(|(name, count)| v1::ImportCount { name: name.into(), count }).into();
         let finish = v1::FinishImportRecordRequest {
@@ -138,7 +147,7 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
                 Error::File(error.reason().message(format!("{error} (this import is {})", result.import_id)))
             })?);
             let reason = format!("{} (replaced by import {})", request.reason, result.import_id);
-            cluster.undo(v1::UndoImportRequest { reason, ..request }).await?;
+            cluster.undo(v1::UndoImportRequest { reason, replaced_by: result.import_id.clone(), ..request }).await?;
         }
         Ok(UploadResult { notes: dnc_diagnostic::messages(&result.diagnostics), ..result })
     }
@@ -150,6 +159,7 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
         let request = v1::UndoImportRequest {
             import_id: self.replaces.clone(),
             reason: self.reason.clone(),
+            undo_opt_outs: self.undo_opt_outs,
             ..Default::default()
         };
         Ok(Some(request).filter(|request| !request.import_id.is_empty()))
@@ -271,6 +281,8 @@ fn add(total: &mut ReportCallsResponse, more: ReportCallsResponse) {
     total.changed += more.changed;
     total.not_compared += more.not_compared;
     total.unread_rows += more.unread_rows;
+    total.opt_outs += more.opt_outs;
+    total.opt_outs_outranked += more.opt_outs_outranked;
     more.undetermined.into_iter().for_each(|(cause, count)| *total.undetermined.entry(cause).or_default() += count);
 }
 

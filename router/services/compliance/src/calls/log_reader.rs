@@ -8,7 +8,7 @@ use dnc_audit::convert::{midnight_ms, millis};
 use dnc_clock::{DAY_MS, format_rfc3339};
 use dnc_core::base::failure::MAX_ID_BYTES;
 use dnc_diagnostic::{Diagnose, Diagnostic, reason};
-use dnc_files::{Field, LineError, ListFileError, REASON_COLUMN, ReadAs, Record, SkipReason, TimeParser};
+use dnc_files::{Field, LineError, ListFileError, REASON_COLUMN, ReadAs, Record, SkipReason, TimeParser, plain_name};
 use dnc_proto::v1::{CallLogProgress, DatedRequest, MadeCall, UnreadCallRow};
 use jiff::Timestamp;
 
@@ -20,6 +20,8 @@ use crate::Error;
 const MAX_STORED_LINE: u64 = 1 << 20;
 /// A row without a time may be the first or the last call of its log.
 const SPAN_MARGIN_MS: u64 = 3_600_000;
+/// The most unknown dispositions that one import asks about.
+const MAX_UNKNOWN: usize = 30;
 
 #[derive(Default)]
 pub struct RowReader {
@@ -43,6 +45,8 @@ pub struct RowReader {
     pub unmatched: CallSample,
     unread_notes: u32,
     first_note: Option<Timestamp>,
+    /// The first unknown dispositions, each with its first line.
+    unknown_dispositions: Vec<(String, u64)>,
     inbound: u64,
     ambiguous_times: u64,
     times_without_seconds: u64,
@@ -82,6 +86,11 @@ fn checksum(record: &Record) -> u32 {
     let cells = record.named_cells().filter(|(name, _)| *name != REASON_COLUMN);
     let text = Vec::from_iter(cells.flat_map(|(_, cell)| cell.bytes()).filter(u8::is_ascii_alphanumeric));
     u32::from(xxhash_rust::xxh3::xxh3_64(&text) as u16)
+}
+
+/// Whether a disposition may be one of a dialer's fixed values, and not a note or a phone number.
+fn is_code(text: &str) -> bool {
+    text.len() <= 48 && text.bytes().filter(u8::is_ascii_digit).count() <= 4
 }
 
 impl RowReader {
@@ -226,6 +235,12 @@ impl RowReader {
     }
 
     pub fn count_note(&mut self, record: &Record) {
+        let unknown = record.remarks.unknown_disposition.map(|index| record.cells[index].trim());
+        if let Some(value) = unknown.filter(|value| is_code(value) && self.unknown_dispositions.len() < MAX_UNKNOWN)
+            && self.unknown_dispositions.iter().all(|(known, _)| plain_name(known) != plain_name(value))
+        {
+            self.unknown_dispositions.push((value.into(), record.line));
+        }
         // A skipped row has no disposition to keep a wrong number in.
         if record.remarks.has_unread_note || (record.skipped.is_some() && record.remarks.wrong_number_column.is_some())
         {
@@ -343,11 +358,21 @@ impl RowReader {
             reason!("call_period", first = first.to_string(), last = last.to_string())
                 .message(format!("the calls are from {first} to {last}"))
         });
+        let unknown = (!self.unknown_dispositions.is_empty()).then(|| {
+            let values = Vec::from_iter(self.unknown_dispositions.iter().map(|(value, _)| value));
+            let lines = self.unknown_dispositions.iter().map(|(value, line)| format!("{value:?} (line {line})"));
+            // Reference: Some dispositions are not known; say once what each one means.
+            reason!("dispositions_unknown", values).message(format!(
+                "do these dispositions mean that the person asked not to be called? {}",
+                Vec::from_iter(lines).join(", ")
+            ))
+        });
         counts
             .into_iter()
             .chain(truncated)
             .filter(|(count, _)| *count > 0)
             .map(|(count, note)| note.reason().message(format!("{note}: {count}")))
+            .chain(unknown)
             .chain(span)
             .collect()
     }

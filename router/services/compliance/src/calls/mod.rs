@@ -15,6 +15,7 @@ mod log_reader;
 mod policy;
 mod record;
 mod replacement;
+mod requests;
 pub mod verdict;
 
 use std::collections::BTreeMap;
@@ -23,13 +24,13 @@ use dnc_audit::convert;
 use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::number::PhoneNumber;
 use dnc_core::policy::{Address, CallOptions, CallProfile, Technology};
+pub use dnc_core::shard::attempts::{MAX_ZONE_SHIFT, may_be_same_time};
 use dnc_files::{Automation, TimeParser};
 use dnc_proto::v1;
 use dnc_read::response::invalid_number;
 use serde::{Deserialize, Serialize};
 
 use self::hints::Hints;
-pub use self::replacement::{MAX_ZONE_SHIFT, may_be_same_time};
 
 /// The maximum age of a reported call.
 const MAX_AGE_MS: u64 = 400 * 86_400_000;

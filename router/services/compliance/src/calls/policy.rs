@@ -8,7 +8,7 @@ use dnc_core::catalog::tenant::Tenant;
 use dnc_core::catalog::view::View;
 use dnc_core::policy::ConsentPlace;
 use dnc_core::policy::{
-    Address, CallProfile, Compliance, Consent, LineType, Location, LocationId, PolicyMode, Purpose, Rulebook,
+    Address, CallProfile, Compliance, Consent, LineType, Location, LocationId, PolicyMode, Purpose, Rulebook, StateSet,
 };
 use dnc_core::verdict::Evaluation;
 use dnc_proof::facts::RecordOutcome;
@@ -26,8 +26,8 @@ use crate::violations::profiles::{ProfileSet, ProfileTable};
 pub struct CallPolicyResults {
     hours: Option<HoursFacts>,
     consent: Option<ConsentFacts>,
-    /// The mode, and the value of [`ATTEMPT_LIMITS`].
-    attempts: Option<(PolicyMode, String)>,
+    /// The mode, the value of [`ATTEMPT_LIMITS`], and the states that presume residence.
+    attempts: Option<(PolicyMode, String, StateSet)>,
     rules_version: String,
 }
 
@@ -95,10 +95,12 @@ impl<'a> CallPolicyEvaluator<'a> {
         };
         let hours = effective_mode(options.policies.hours).map(|mode| {
             let (by_number, address) = (LocationId::for_number(call.number), call.options.address);
-            let evaluate = || HoursFacts::new(self.rulebook, mode, address.locate(by_number), profile, at);
+            let evaluate =
+                || HoursFacts::new(self.rulebook, mode, address.locate(by_number, self.rulebook.law), profile, at);
             self.hours.entry((call.at_ms / 60_000, by_number, address, profile)).or_insert_with(evaluate).clone()
         });
-        let consent = effective_mode(options.policies.consent).zip(evaluation.filter(|_| self.is_view_at_call_time));
+        let consent = effective_mode(options.policies.consent_mode(call.options.profile))
+            .zip(evaluation.filter(|_| self.is_view_at_call_time));
         let consent = consent.map(|(mode, evaluation)| {
             let consents = [None, Some(Purpose::Informational)].map(|purpose| evaluation.consent_for(purpose));
             let (has_profile, day) = (call.options.profile != CallProfile::default(), dnc_clock::utc_date(call.at_ms));
@@ -107,7 +109,7 @@ impl<'a> CallPolicyEvaluator<'a> {
         });
         let attempts = effective_mode(options.policies.attempts.mode).map(|mode| {
             let rules = self.rulebook.attempt_rules(dnc_clock::utc_date(call.at_ms));
-            (mode, StoredLimit::encode_all(&rules, &options.campaigns))
+            (mode, StoredLimit::encode_all(&rules, &options.campaigns), self.rulebook.law.presuming_states)
         });
         CallPolicyResults { hours, consent, attempts, rules_version: self.rules_version.clone() }
     }
@@ -160,8 +162,13 @@ impl CallPolicyResults {
     /// Adds the results to the details of the call's audit record. The `*_PROVIDED` details say what the client
     /// supplied.
     pub fn add_to(&self, mut outcome: RecordOutcome) -> RecordOutcome {
-        if let Some((mode, limits)) = &self.attempts {
-            outcome = outcome.with(ATTEMPTS_MODE, mode.as_str()).with(ATTEMPT_LIMITS, limits);
+        outcome = outcome.with(RULES_VERSION, &self.rules_version);
+        if let Some((mode, limits, presuming)) = &self.attempts {
+            let presuming = if presuming.is_empty() { "none".into() } else { convert::comma_list(presuming.iter()) };
+            outcome = outcome
+                .with(ATTEMPTS_MODE, mode.as_str())
+                .with(ATTEMPT_LIMITS, limits)
+                .with(PRESUMING_STATES, presuming);
         }
         if let Some(hours) = &self.hours {
             outcome = outcome
@@ -170,8 +177,7 @@ impl CallPolicyResults {
                 .with(HOURS_RULE, &hours.rule)
                 .with(JURISDICTIONS, convert::comma_list(hours.location.jurisdictions()))
                 .with(TIME_ZONES, convert::comma_list(hours.location.zones().iter().map(|zone| zone.name())))
-                .with(HOURS_TABLE, hours.table)
-                .with(RULES_VERSION, &self.rules_version);
+                .with(HOURS_TABLE, hours.table);
         }
         if let Some(consent) = &self.consent {
             let variant = |index: usize| Some(consent.tables[index]).filter(|table| *table != consent.tables[0]);
@@ -187,8 +193,7 @@ impl CallPolicyResults {
                 .with(CONSENT_RULE, &consent.rule)
                 .with(LINE_TYPE, consent.line_type.as_str())
                 .with(CALL_PROFILE, format_profile(consent.profile.names()))
-                .with(PROFILE_PROVIDED, flag(consent.has_profile))
-                .with(RULES_VERSION, &self.rules_version);
+                .with(PROFILE_PROVIDED, flag(consent.has_profile));
         }
         outcome
     }

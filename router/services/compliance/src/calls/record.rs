@@ -1,6 +1,6 @@
 //! Writes the audit records of calls, and of the rows of a call log that did not become calls.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use dnc_audit::convert;
@@ -14,6 +14,7 @@ use dnc_core::number::PhoneNumber;
 use dnc_core::shard::job::{Job, JobKind};
 use dnc_files::{Field, Layout};
 use dnc_history::History;
+use dnc_optouts::suppress::StopRequest;
 use dnc_proof::entry::RecordKind;
 use dnc_proof::facts::{Fact, RecordContext, RecordOutcome};
 use dnc_proof::records::{Record, RecordsBuilder};
@@ -27,7 +28,7 @@ use super::details::{
 };
 use super::history::CallHistory;
 use super::known::Fingerprint;
-use super::{MAX_AGE_MS, MAX_CLOCK_SKEW_MS, REQUIRED_FIELDS, ReportedCall, RowKind};
+use super::{MAX_AGE_MS, MAX_CLOCK_SKEW_MS, REQUIRED_FIELDS, ReportedCall, RowKind, latest_start_ms, requests};
 use crate::{ComplianceService, Error};
 
 /// The maximum number of calls, and of unread rows, in one request.
@@ -46,6 +47,7 @@ pub(super) struct RecordBatch {
     ignores_columns: bool,
     default_fields: String,
     parts: BTreeMap<RecordKind, Vec<RecordsBuilder>>,
+    requests: BTreeSet<StopRequest>,
 }
 
 impl ComplianceService {
@@ -72,7 +74,7 @@ impl ComplianceService {
         self.report_call_log(
             actor,
             tenant,
-            v1::ReportCallLogRequest { calls: request.calls, ..Default::default() },
+            v1::ReportCallLogRequest { calls: request.calls, no_opt_outs: request.no_opt_outs, ..Default::default() },
             timeout,
         )
         .await
@@ -94,6 +96,8 @@ impl ComplianceService {
                 mut dated_requests,
                 progress,
                 default_fields,
+                no_opt_outs,
+                replaces,
             },
             deadline,
         ) = (request, Instant::now() + timeout);
@@ -110,7 +114,9 @@ impl ComplianceService {
         if lines.iter().any(|line| i32::try_from(*line).is_err()) {
             return Err(InvalidField::new("lines", format!("must each be at most {}", i32::MAX)).into());
         }
-        let parse = |(index, call): (usize, _)| {
+        let dispositions = requests::dispositions(&self.cluster.snapshot().catalog, tenant);
+        let parse = |(index, mut call): (usize, _)| {
+            requests::explain_disposition(&mut call, &dispositions);
             let mut call = ReportedCall::parse(call, actor.at_ms).map_err(|mut error| {
                 (error.field, error.detail) = ("calls", format!("call {index}: {error}"));
                 error
@@ -134,24 +140,32 @@ impl ComplianceService {
             unread_rows.clear();
             dated_requests.clear();
         }
+        let log = self.attempt_log(tenant, import.as_ref(), &replaces, timeout).await?;
         let mut batch = RecordBatch { default_fields, ..self.start_records(actor, import)? };
         progress.iter().try_for_each(|progress| batch.add_progress(progress))?;
         let history = CallHistory::fetch(&self.cluster, tenant, &calls, deadline - timeout / 2).await;
         let markers = self.markers.clone();
         let task = tokio::task::spawn_blocking(move || {
             let is_direct = batch.import.is_none() && history.snapshot.catalog.level >= LEVEL_6;
-            let (marker, outcome) =
-                is_direct.then(|| markers.needed_for(tenant, &calls, batch.actor.at_ms)).flatten().unzip();
+            let (marker, outcome) = is_direct
+                .then(|| markers.needed_for(tenant, &calls, &dispositions, batch.actor.at_ms))
+                .flatten()
+                .unzip();
             outcome.into_iter().for_each(|outcome| batch.add_change(None, "", outcome));
             let mut response = v1::ReportCallsResponse { unread_rows: unread_rows.len() as u64, ..Default::default() };
             unread_rows.into_iter().try_for_each(|row| batch.add_row(row))?;
             dated_requests.iter().try_for_each(|request| batch.add_dated_request(request))?;
             history.add_hints(&mut calls);
-            let attempts = super::attempts::requests(&history.snapshot.view, tenant, &calls, batch.actor.at_ms);
+            let attempts = super::attempts::requests(&history.snapshot.view, tenant, &calls, log, batch.actor.at_ms);
             let fingerprints = batch.add_calls(calls, &history, &mut response);
             Ok::<_, InvalidField>((response, fingerprints, batch, marker, attempts))
         });
-        let (mut response, fingerprints, batch, marker, attempts) = task.await??;
+        let (mut response, fingerprints, mut batch, marker, attempts) = task.await??;
+        if !no_opt_outs {
+            let author = batch.import.as_ref().map(|job| &job.details.author).filter(|name| !name.is_empty());
+            let source = (batch.import.as_ref().map(|job| job.id), author.unwrap_or(&batch.actor.key).as_str());
+            self.enter_requests(tenant, std::mem::take(&mut batch.requests), source, &mut response).await?;
+        }
         self.send_attempts(attempts, deadline).await?;
         self.compare_with_known(tenant, &fingerprints, &mut response, deadline - timeout / 2).await;
         self.write_records(tenant, batch, deadline).await?;
@@ -173,6 +187,7 @@ impl ComplianceService {
             ignores_columns,
             default_fields: String::new(),
             parts: BTreeMap::new(),
+            requests: BTreeSet::new(),
         })
     }
 
@@ -292,6 +307,7 @@ impl RecordBatch {
                 self.add_change(Some(call.number), &call.id, outcome);
             }
             if is_request {
+                self.requests.insert(requests::after_call(call.number, call.end_ms(), &call.id));
                 let outcome = stop_request(call.lacks_seconds.then_some(call.at_ms), call.end_ms())
                     .with("brand", &call.brand)
                     .with("campaign", &call.campaign);
@@ -305,6 +321,9 @@ impl RecordBatch {
         let invalid = |_| InvalidField::new("dated_requests", "requested_at must be a time with a UTC offset");
         let requested_ms = convert::millis(request.requested_at.parse().map_err(invalid)?);
         if let Ok(number) = PhoneNumber::parse(&request.phone_number) {
+            let request = requests::after_call(number, requested_ms, "");
+            self.requests
+                .insert(StopRequest { requested_ms: Some(requested_ms).filter(|ms| *ms >= DAY_MS), ..request });
             self.add_change(Some(number), "", stop_request(None, requested_ms.min(self.actor.at_ms)));
         }
         Ok(())
@@ -331,6 +350,11 @@ impl RecordBatch {
         if let Some(number) = PhoneNumber::parse(&row.phone_number).ok().filter(|_| row.do_not_call) {
             // A rejected row's request must not precede its own call, which may be fixed later.
             let requested_ms = if kind == RowKind::Rejected { latest.min(now_ms).max(earliest) } else { earliest };
+            self.requests.insert(requests::after_call(
+                number,
+                latest_start_ms(latest, /* lacks_seconds */ false),
+                &row.call_id,
+            ));
             self.add_change(
                 Some(number),
                 &row.call_id,

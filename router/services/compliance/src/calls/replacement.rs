@@ -2,17 +2,13 @@
 
 use dnc_core::number::PhoneNumber;
 use dnc_core::number::generate::mix;
+use dnc_core::shard::attempts::{MAX_ZONE_SHIFT, may_be_same_time};
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 
 use super::log_reader::RowReader;
 use crate::Error;
-
-/// How far a wrong time zone can have moved the calls of a replaced import.
-pub const MAX_ZONE_SHIFT: SignedDuration = SignedDuration::from_hours(16);
-/// Time zones differ by multiples of this.
-const ZONE_STEP_S: i64 = 900;
 
 pub struct ReplacedImport {
     pub withdrawal: v1::UndoImportRequest,
@@ -122,11 +118,4 @@ impl ReplacedImport {
             "import {id} is withdrawn; its calls ({calls}) and its rejected and skipped rows ({unread_rows}) no longer count, but stay in the audit log and the evidence"
         )))
     }
-}
-
-/// Whether two times differ at most by a time zone and by missing seconds.
-pub fn may_be_same_time(old_s: i64, new_s: i64) -> bool {
-    let unit_s = if old_s % 60 == 0 || new_s % 60 == 0 { 60 } else { 1 };
-    let shift_s = (new_s / unit_s).saturating_sub(old_s / unit_s).saturating_mul(unit_s);
-    shift_s % ZONE_STEP_S == 0 && shift_s.saturating_abs() <= MAX_ZONE_SHIFT.as_secs()
 }

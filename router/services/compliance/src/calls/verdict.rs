@@ -36,8 +36,9 @@ const MAX_NAMES: usize = 5;
 /// The same for the changes of a number within a call's minute.
 const MAX_CHANGES: usize = 3;
 /// The details that a case omits, because the call has them.
-const EXPLANATIONS: [&str; 9] = [
+const EXPLANATIONS: [&str; 10] = [
     ATTEMPT_LIMITS,
+    PRESUMING_STATES,
     policy::HOURS_RULE,
     policy::CONSENT_RULE,
     policy::STATE_FINDINGS,
@@ -442,7 +443,8 @@ fn exemption_imports(evaluation: &Evaluation, exemptions: &[Exemption]) -> [Opti
         .iter()
         .filter(|exemption| exemption.basis.is_consent() || evaluation.consent_place.relationship.is_some())
         .max_by_key(|exemption| (!exemption.is_informational(), exemption.basis.consent(), exemption.since));
-    [overriding, for_consent].map(|exemption| exemption?.import)
+    let instead_of_list = for_consent.filter(|_| evaluation.has_consent_instead_of_list);
+    [instead_of_list.or(overriding), for_consent].map(|exemption| exemption?.import)
 }
 
 fn non_empty(name: &str) -> Option<&str> {

@@ -65,14 +65,22 @@ impl SentenceWriter<'_> {
                 self.wrap_detail(call, CONSENT_RULE, " (", ")")
             )
         });
-        let version = Some(self.wrap_detail(call, RULES_VERSION, "These results are from the rules in version ", "."))
-            .filter(|sentence| !sentence.is_empty());
+        let version = Some(self.wrap_detail(
+            call,
+            RULES_VERSION,
+            "These results are from the law table and rules of the call's time: version ",
+            ".",
+        ))
+        .filter(|sentence| !sentence.is_empty());
         let states =
             Some(self.wrap_detail(call, STATE_FINDINGS, "State rules: ", ".")).filter(|sentence| !sentence.is_empty());
         hours
             .into_iter()
             .chain(consent)
             .chain(states)
+            .chain((!detail(call, CONSENT_INSTEAD_OF_LIST).is_empty()).then(|| {
+                "The state's own list was not needed, because the written consent on record would override it.".into()
+            }))
             .chain(describe_attempts(assessment))
             .chain(
                 assessment
@@ -124,7 +132,7 @@ fn describe_attempts(assessment: &Assessment) -> Option<String> {
             let place = state.map(|state| format!(" in {state}")).unwrap_or_default();
             let campaign = if is_for_campaign { " for one campaign" } else { "" };
             let rule = law.and_then(|position| LAW.attempt_rules().get(usize::from(position)));
-            let source = rule.map_or("a configured limit", |rule| &rule.citation);
+            let source = rule.map_or("a configured or imported limit", |rule| &rule.citation);
             format!(
                 "The call {start} of {max} in {window_hours} hours{place}{campaign} ({source}). \
                  Earlier calls in that window: {count}{earlier_calls}"

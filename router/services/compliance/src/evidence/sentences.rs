@@ -76,6 +76,11 @@ pub fn describe_answer(ReassignedAnswer { answered_on, since, kind, is_undone, .
         }
         AnswerKind::NoData => format!("{question} It had no data, which gives no safe harbor."),
         AnswerKind::Yes => format!("{question} The answer was YES, which ends exemptions up to that date."),
+        AnswerKind::NewOwner => {
+            format!(
+                "On {answered_on}, the company confirmed that the purchases from {since} on are the current owner's."
+            )
+        }
         AnswerKind::Deactivated => {
             format!("A carrier DEACTIVATED the number on {since}, which ends exemptions up to that date.")
         }

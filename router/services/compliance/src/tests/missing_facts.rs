@@ -122,7 +122,8 @@ impl World {
             now,
         )
         .with_state_rules(address.states(), view, view.tenant(tenant).unwrap(), now);
-        let (location, mode) = (address.locate(LocationId::for_number(number)), PolicyMode::Enforce);
+        let (location, mode) =
+            (address.locate(LocationId::for_number(number), &dnc_core::policy::LAW), PolicyMode::Enforce);
         let facts = (evaluation.line_type, evaluation.consent_for(profile.purpose), evaluation.consent_place);
         let results = PolicyResults {
             hours: Some(SharedResult::new(evaluate_hours(

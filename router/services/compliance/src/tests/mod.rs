@@ -61,7 +61,12 @@ trait ComplianceExt {
 
 impl ComplianceExt for AuditFixture {
     fn compliance(&self) -> ComplianceService {
-        let service = ComplianceService::new(self.fake.shared(), self.audit.clone(), &std::env::temp_dir());
+        let service = ComplianceService::new(
+            self.fake.shared(),
+            self.audit.clone(),
+            dnc_optouts::suppress::Suppressions::new(self.fake.shared(), JOB_TIMEOUT),
+            &std::env::temp_dir(),
+        );
         ComplianceService { coverage: Some(Default::default()), ..service }
     }
 }

@@ -6,10 +6,8 @@ use std::sync::LazyLock;
 use dnc_audit::convert::comma_list;
 use dnc_audit::convert::policy::{JURISDICTIONS, TIME_ZONES};
 use dnc_clock::timestamp_at;
-use dnc_core::catalog::tenant::DEFAULT_TENANT_ID;
-use dnc_core::catalog::view::View;
 use dnc_core::number::PhoneNumber;
-use dnc_core::policy::{Address, LocationId, Rulebook};
+use dnc_core::policy::{Address, LAW, Location, LocationId, Rulebook};
 use dnc_proof::facts::RecordOutcome;
 use foldhash::HashMap;
 
@@ -19,17 +17,14 @@ use super::profiles::ProfileTable;
 
 const MAX_LOCATIONS: usize = 20_000;
 
-static EMPTY_VIEW: LazyLock<View> = LazyLock::new(View::default);
-static BUILT_IN_VERSION: LazyLock<TextHash> = LazyLock::new(|| TextHash::new(&built_in_rules().version()));
+/// The versions of the rules that have this release's built-in hours: those of release 0.4, and its own.
+static BUILT_IN_VERSIONS: LazyLock<[TextHash; 2]> =
+    LazyLock::new(|| ["2026-12-31.4b772b74", &LAW.version()].map(TextHash::new));
 
 /// By the hash of a check's location, the addresses that may have produced it. A scrub evaluates no hours and so has no
 /// location; its address is under the hash of its state.
 #[derive(Clone, Default)]
 pub struct CheckAddresses(HashMap<TextHash, Vec<Address>>);
-
-fn built_in_rules() -> Rulebook<'static> {
-    Rulebook::for_tenant(&EMPTY_VIEW, DEFAULT_TENANT_ID)
-}
 
 impl CheckAddresses {
     pub fn insert(&mut self, location: TextHash, check: &RecordOutcome) {
@@ -50,12 +45,15 @@ impl CheckAddresses {
     pub fn hours(&self, check: &CheckEvent, rules: TextHash, number: u64, at_ms: u64) -> Option<ProfileTable> {
         let location = check.stored.location;
         let key = if location.is_empty() { check.facts.states } else { location };
-        let addresses = self.0.get(&key).filter(|_| !key.is_empty() && rules == *BUILT_IN_VERSION)?;
+        let addresses = self.0.get(&key).filter(|_| !key.is_empty() && BUILT_IN_VERSIONS.contains(&rules))?;
         let by_number = LocationId::for_number(PhoneNumber::from_u64_strict(number).ok()?);
-        let found = addresses.iter().map(|address| address.locate(by_number)).find(|found| {
-            let zones = comma_list(found.zones().iter().map(|zone| zone.name()));
-            TextHash::new(&(comma_list(found.jurisdictions()) + &zones)).matches(location)
-        })?;
-        Some(ProfileTable::of_hours(built_in_rules(), &found, timestamp_at(at_ms)))
+        // In release 0.4, a stated state always had all of its time zones.
+        let whole_states = addresses.iter().flat_map(|address| address.states().iter()).map(Location::for_state);
+        let found =
+            addresses.iter().map(|address| address.locate(by_number, &LAW)).chain(whole_states).find(|found| {
+                let zones = comma_list(found.zones().iter().map(|zone| zone.name()));
+                TextHash::new(&(comma_list(found.jurisdictions()) + &zones)).matches(location)
+            })?;
+        Some(ProfileTable::of_hours(Rulebook::new(&LAW, None, None), &found, timestamp_at(at_ms)))
     }
 }

@@ -35,6 +35,7 @@ pub struct StoredLimit {
     max: u32,
     pub window_hours: u32,
     state: Option<Jurisdiction>,
+    presumes_residence: bool,
     profiles: ProfileSet,
     campaign: TextHash,
     law: Option<u8>,
@@ -97,12 +98,17 @@ impl StoredLimit {
         Vec::from_iter(rules.iter().map(line)).join("\n")
     }
 
-    pub fn parse(line: &str) -> Option<Self> {
+    /// `presuming_states` is empty in a record of release 0.4.
+    pub fn parse(line: &str, presuming_states: &str) -> Option<Self> {
         let mut fields = line.splitn(5, '|');
+        let (max, window_hours, state) = (fields.next()?, fields.next()?, fields.next()?);
+        let presuming_states =
+            if presuming_states.is_empty() { "US-CT, US-FL, US-MD, US-OK" } else { presuming_states };
         Some(Self {
-            max: fields.next()?.parse().ok()?,
-            window_hours: fields.next()?.parse().ok()?,
-            state: fields.next()?.parse().ok(),
+            max: max.parse().ok()?,
+            window_hours: window_hours.parse().ok()?,
+            state: state.parse().ok(),
+            presumes_residence: presuming_states.split(", ").any(|presuming| presuming == state),
             profiles: ProfileSet::with_values(fields.next()?.split(' ')),
             campaign: ScopeHash::new("", fields.next()?).campaign(),
             law: LAW_LINES.lines().position(|law| law == line).and_then(|position| position.try_into().ok()),
@@ -125,7 +131,7 @@ impl StoredLimit {
         let Some(state) = self.state else { return Some(true) };
         let (address, is_settled) =
             (facts.stated.states, matches!(facts.sources[5], FactSource::Call | FactSource::Check));
-        let is_presumed = address.is_empty() || LAW.presumptions.iter().any(|row| row.jurisdiction == state);
+        let is_presumed = address.is_empty() || self.presumes_residence;
         let is_certain =
             (area == [state] && is_presumed) || (is_settled && address == TextHash::new(&state.to_string()));
         let is_unknown = !address.is_empty() && (!is_settled || !STATES.contains(&address));

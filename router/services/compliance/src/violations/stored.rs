@@ -105,7 +105,7 @@ pub struct Case {
     /// The ID of an opt-out that had been requested but not entered.
     pub pending_opt_out: TextHash,
     pub has_other_campaign_opt_out: bool,
-    /// Whether a consent overrode a listing.
+    /// Whether a consent overrode a listing, or made up for a state's list.
     pub is_exempt_by_consent: bool,
     /// Whether any exemption did.
     pub is_exempt: bool,
@@ -261,7 +261,11 @@ impl StoredCall {
             brand_generation: outcome.detail(BRAND_GENERATION).parse().ok(),
             is_campaign_declared: has(CAMPAIGN_DECLARED),
             is_undeclared: UNDECLARED_NAMES.map(has),
-            attempt_limits: outcome.detail(ATTEMPT_LIMITS).lines().filter_map(StoredLimit::parse).collect(),
+            attempt_limits: outcome
+                .detail(ATTEMPT_LIMITS)
+                .lines()
+                .filter_map(|line| StoredLimit::parse(line, outcome.detail(PRESUMING_STATES)))
+                .collect(),
             enforces_attempts: outcome.detail(ATTEMPTS_MODE) == PolicyMode::Enforce.as_str(),
             has_other_seller: has(OTHER_SELLER),
             hints: StoredHints {
@@ -310,6 +314,7 @@ impl Case {
             .split_once(", ")
             .map_or([outcome.detail(CONSENT_RECORDED); 2], Into::into)
             .map(consent_level);
+        let replaces_list = !outcome.detail(CONSENT_INSTEAD_OF_LIST).is_empty();
         let knows_line_type = outcome.detail(LINE_TYPE) != LineType::Unknown.as_str();
         let consent = table(CONSENT_TABLE).or_else(|| legacy(CONSENT)).map(|results| {
             let is_unaffected =
@@ -330,8 +335,8 @@ impl Case {
             federal_list: outcome.detail(FEDERAL_LIST_DATE).parse().ok().map(ListDay::new).or(federal_list),
             pending_opt_out: TextHash::new(outcome.detail(PENDING_OPT_OUT)),
             has_other_campaign_opt_out: !outcome.detail(OTHER_CAMPAIGN_OPT_OUT).is_empty(),
-            is_exempt: !outcome.detail("ground").is_empty(),
-            is_exempt_by_consent: outcome.detail("ground") == Basis::WrittenConsent.as_str(),
+            is_exempt: replaces_list || !outcome.detail("ground").is_empty(),
+            is_exempt_by_consent: replaces_list || outcome.detail("ground") == Basis::WrittenConsent.as_str(),
             exemption_imports: EXEMPTION_IMPORTS.map(|name| TextHash::new(outcome.detail(name))),
             hours: table(HOURS_TABLE).or_else(|| legacy(HOURS)),
             consent,
@@ -356,6 +361,7 @@ impl StoredCheck {
             },
             federal_list,
             is_exempt: !outcome.detail("ground").is_empty()
+                || !outcome.detail(CONSENT_INSTEAD_OF_LIST).is_empty()
                 || consent_level(outcome.detail(CONSENT_RECORDED)) > Consent::None,
             profile: profile(outcome, CALL_PROFILE),
             hours: compliance(outcome, HOURS),

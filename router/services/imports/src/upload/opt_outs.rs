@@ -124,7 +124,9 @@ impl Upload<'_> {
                     Some(Portion::Batch(rows)) => {
                         // The low bits of a UUID are random in every version.
                         let id = RequestId(plan.request_id.0 ^ index).to_string();
-                        let batch = operation.batch(&rows, id, plan.partial || plan.is_dry_run, self.tally.import_id.clone());
+                        // Only rows with an import ID can be repeats, and a dry run has none of its own.
+                        let import_id = if plan.is_dry_run { id.clone() } else { self.tally.import_id.clone() };
+                        let batch = operation.batch(&rows, id, plan.partial || plan.is_dry_run, import_id);
                         index += 1;
                         match (rows.is_empty(), plan.is_dry_run) {
                             (true, _) => {}

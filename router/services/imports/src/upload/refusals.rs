@@ -29,6 +29,8 @@ impl Upload<'_> {
                     .message(format!("people who said no may keep a later consent: {}", error.full_message())),
             ),
         }
+        let requests = refusals.iter().filter(|refusal| refusal.do_not_call).count();
+        let mut is_entered = job.dry_run && !job.no_opt_outs;
         for items in refusals.chunks(MAX_BATCH_ROWS) {
             let request = v1::RecordRefusalsRequest {
                 items: items.into(),
@@ -36,6 +38,7 @@ impl Upload<'_> {
                 recorded_by: job.granted_by.clone(),
                 import_id: self.tally.import_id.clone(),
                 dry_run: job.dry_run,
+                add_opt_outs: !job.no_opt_outs,
             };
             match self.destination.record_refusals(request).await {
                 // A dry run also works without a cluster.
@@ -48,7 +51,13 @@ impl Upload<'_> {
                     );
                     return Ok(());
                 }
-                response => self.tally.consents_ended += response?.consents_ended,
+                response => {
+                    let response = response?;
+                    self.tally.consents_ended += response.consents_ended;
+                    self.tally.opt_outs += response.opt_outs;
+                    // A router of release 0.4 adds none.
+                    is_entered |= response.opt_outs + response.opt_outs_outranked > 0;
+                }
             }
             self.tally.refusals += items.len() as u64;
         }
@@ -62,8 +71,13 @@ impl Upload<'_> {
                 columns.join(", ")
             ))
         }));
-        if let count @ 1.. = refusals.iter().filter(|refusal| refusal.do_not_call).count() {
-            // Reference: Some people asked not to be called, but an exemption import adds no opt-out; import those rows
+        if let count @ 1.. = if job.dry_run && is_entered { requests as u64 } else { self.tally.opt_outs } {
+            let state = if job.dry_run { "would become" } else { "are now" };
+            // Reference: The file's rows that say not to call become opt-outs.
+            let note = reason!("do_not_call_entered", count);
+            self.tally.notes.push(note.message(format!("rows that say not to call, which {state} opt-outs: {count}")));
+        } else if let count @ 1.. = if is_entered { 0 } else { requests } {
+            // Reference: Some people asked not to be called, but this exemption import adds no opt-out; import those rows
             // as opt-outs too.
             self.tally.notes.push(reason!("do_not_call_without_opt_out", count).message(format!(
                 "people who asked not to be called, and can still be CLEAR, because this import adds no opt-out: {count}; import these rows as opt-outs too"

@@ -1,5 +1,6 @@
 //! Counts the outcomes of an upload.
 
+use dnc_core::shard::job::OPT_OUTS_COUNT;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::{Record, RejectTable};
 use dnc_proto::v1::{self, WriteOutcome};
@@ -12,6 +13,8 @@ pub struct UploadTally {
     pub import_id: String,
     pub layout_name: String,
     pub acknowledged: u64,
+    /// Acknowledged opt-outs that were already on the list.
+    pub repeated: u64,
     /// Opt-outs that were removed, or exemptions that were withdrawn (in a dry run: would be).
     pub removed: u64,
     /// Opt-outs that a removal kept, because they are newer.
@@ -20,6 +23,8 @@ pub struct UploadTally {
     /// Refusals of consent that were recorded, and the consents that they ended (in a dry run: would be, and would end).
     pub refusals: u64,
     pub consents_ended: u64,
+    /// Rows of an exemption file that say not to call, and have an opt-out now.
+    pub opt_outs: u64,
     /// Exemptions that are older than an opt-out, a revocation or the active exemption.
     pub superseded: u64,
     /// Items that are invalid or were rejected. A retry would fail again.
@@ -63,6 +68,7 @@ impl UploadTally {
     pub(super) fn add_result(&mut self, line: u64, result: v1::SuppressionResult) -> Option<String> {
         let outcome = result.outcome();
         self.removed += result.removed;
+        self.repeated += u64::from(result.repeated);
         self.exemptions_ended += result.exemptions_ended;
         *match outcome {
             WriteOutcome::Acknowledged => {
@@ -98,10 +104,12 @@ impl UploadTally {
     pub(super) fn counts(&self) -> Vec<v1::ImportCount> {
         let others = [
             ("rejected", self.rejected),
+            ("repeated", self.repeated),
             ("removed", self.removed),
             ("superseded", self.superseded),
             ("exemptions_ended", self.exemptions_ended),
             ("refusals", self.refusals),
+            (OPT_OUTS_COUNT, self.opt_outs),
             ("consents_ended", self.consents_ended),
         ];
         let counts =

@@ -47,10 +47,8 @@ fn registry_to_proto_at(catalog: &Catalog, registry: &Registry, detail: Detail, 
     let active = registry.active_version().map(|(_, content)| content);
     let oldest = active.and_then(|content| content.coverage.oldest_list_date());
     let settings = &registry.settings;
-    let state_citation = |citation: fn(StateList, &Settings) -> Option<&'static str>| match registry.kind {
-        RegistryKind::State => citation(StateList::for_settings(settings), settings).unwrap_or_default().to_owned(),
-        _ => String::new(),
-    };
+    let state_list =
+        (registry.kind == RegistryKind::State).then(|| StateList::for_settings(settings, catalog.tenants.law()));
     let uncovered = if detail == Detail::Full { gaps::uncovered(catalog, registry) } else { Vec::new() };
     let mut notes = Vec::new();
     if detail == Detail::Full {
@@ -75,7 +73,7 @@ fn registry_to_proto_at(catalog: &Catalog, registry: &Registry, detail: Detail, 
         edition: registry.edition,
         created_at: millis_to_proto(registry.created_ms),
         oldest_list_date: oldest.map_or_else(String::new, |date| date.to_string()),
-        stale_in_days: oldest.map(|date| saturate_i32(i64::from(settings.max_age_days) - age_days(date, now.today))),
+        stale_in_days: oldest.map(|date| saturate_i32(settings.age_limit().days_left(date, now.today))),
         last_sync: registry.sync.last().map(sync_to_proto),
         next_sync: next_sync_ms(registry, now.ms).and_then(millis_to_proto),
         versions: registry
@@ -84,12 +82,14 @@ fn registry_to_proto_at(catalog: &Catalog, registry: &Registry, detail: Detail, 
             .rev()
             .map(|version| version_to_proto(registry, version, detail, now.today))
             .collect(),
-        max_age_source: state_citation(|list, settings| {
-            (settings.max_age_days == list.max_age_days).then_some(list.schedule_citation)
-        }),
-        relationship_source: state_citation(|list, settings| {
-            (settings.exemption_months == list.exemption_months).then_some(list.ebr_citation)
-        }),
+        max_age_source: state_list
+            .filter(|list| settings.max_age_days == list.max_age_days)
+            .map_or("", |list| list.schedule_citation)
+            .into(),
+        relationship_source: state_list
+            .filter(|list| settings.exemption_months == list.exemption_months)
+            .map_or("", |list| list.ebr_citation)
+            .into(),
         uncovered: area_names(&uncovered),
         notes: legacy_notes(&notes),
         diagnostics: notes,
@@ -103,6 +103,7 @@ fn settings_to_proto(settings: &Settings) -> v1::RegistrySettings {
         jurisdiction: Some(settings.jurisdiction.clone()),
         enabled: Some(settings.enabled),
         max_age_days: Some(settings.max_age_days.into()),
+        grace_days: Some(settings.grace_days.into()),
         keep_versions: Some(settings.keep_versions.into()),
         shrink: Some(v1::Percent { limit: settings.guard.shrink_percent }),
         growth: Some(v1::Percent { limit: settings.guard.growth_percent }),

@@ -39,8 +39,9 @@ impl Registries {
         requested.jurisdiction =
             Some(resolve_jurisdiction(kind, &requested.jurisdiction.unwrap_or(request.jurisdiction))?);
         requested.max_age_days = requested.max_age_days.or(Some(request.max_age_days).filter(|days| *days > 0));
-        let defaults = Settings::defaults_for(kind, requested.jurisdiction.as_deref().unwrap_or_default());
-        let settings = merge(&defaults, &requested, kind)?;
+        let (jurisdiction, snapshot) = (requested.jurisdiction.as_deref().unwrap_or_default(), self.cluster.snapshot());
+        let defaults = Settings::defaults_for(kind, jurisdiction, snapshot.catalog.tenants.law());
+        let settings = self.with_supported_grace(merge(&defaults, &requested, kind)?, &requested).await?;
         self.check_feature_level(kind.is_line_type() || !settings.subscription.is_empty()).await?;
         let key = requested.api_key.take().filter(|key| !key.is_empty());
         if key.is_some() && !self.secrets.has_key() {
@@ -52,11 +53,10 @@ impl Registries {
         let created = match (proposed, &key) {
             (Ok((Decision::Registry { id, .. }, snapshot)), _) => RegistryRef { snapshot, id },
             (Ok(_), _) => return Err(ChangeError::Unexpected.into()),
-            // This may still be a retry: the stored registry has its API key while the proposal has none, and release
-            // 0.1 had different defaults.
+            // This may still be a retry: the stored registry has its API key while the proposal has none, and the
+            // defaults may have changed.
             (Err(ChangeError::Rejected(CatalogRejection::NameTaken)), key) => {
-                let legacy_max_age = requested.max_age_days.is_none().then_some(FEDERAL_MAX_AGE_DAYS);
-                self.find_identical(&new, key.as_deref(), legacy_max_age)?
+                self.find_identical(&new, key.as_deref(), &requested)?
             }
             (Err(error), _) => return Err(error.into()),
         };
@@ -77,6 +77,22 @@ impl Registries {
             return Ok(());
         }
         Err(CatalogRejection::LevelTooLow { current: self.cluster.snapshot().catalog.level, needed })
+    }
+
+    /// Below feature level 7, drops a default grace period and rejects a requested one.
+    async fn with_supported_grace(
+        &self,
+        settings: Settings,
+        requested: &v1::RegistrySettings,
+    ) -> Result<Settings, CatalogRejection> {
+        let needed = dnc_core::base::release::LEVEL_7;
+        if settings.grace_days == 0 || self.cluster.wait_for_level(needed).await {
+            return Ok(settings);
+        }
+        match requested.grace_days {
+            None => Ok(Settings { grace_days: 0, ..settings }),
+            Some(_) => Err(CatalogRejection::LevelTooLow { current: self.cluster.snapshot().catalog.level, needed }),
+        }
     }
 
     /// Updates the specified settings. With `replace`, also resets the others to their defaults.
@@ -105,6 +121,7 @@ impl Registries {
                 return Err(CatalogRejection::Retired.into());
             }
             let settings = self.updated_settings(registry, &requested, request.replace)?;
+            let settings = self.with_supported_grace(settings, &requested).await?;
             self.check_feature_level(!settings.subscription.is_empty()).await?;
             let edition = registry.edition;
             if request.edition > 0 && request.edition != edition && settings != registry.settings {
@@ -181,21 +198,30 @@ impl Registries {
         Ok(Some(tenant.id))
     }
 
-    /// Returns the registry that an identical earlier request created, comparing the API key too. `legacy_max_age` is a
-    /// former default of `max_age_days` that also counts as a match.
+    /// Returns the registry that an identical earlier request created, comparing the API key too. A default that
+    /// an earlier release or law table had also counts as a match.
     fn find_identical(
         &self,
         new: &NewRegistry,
         key: Option<&str>,
-        legacy_max_age: Option<u16>,
+        requested: &v1::RegistrySettings,
     ) -> Result<RegistryRef, Error> {
         let snapshot = self.cluster.snapshot();
         let name_taken = || Error::from(CatalogRejection::NameTaken);
         let registry = find(&snapshot.catalog, &new.name).ok_or_else(name_taken)?;
         let mut settings = registry.settings.clone();
         let encrypted = settings.fetch.as_mut().and_then(|fetch| fetch.key.take());
-        if legacy_max_age == Some(settings.max_age_days) {
+        if requested.max_age_days.is_none() && settings.max_age_days == FEDERAL_MAX_AGE_DAYS {
             settings.max_age_days = new.settings.max_age_days;
+        }
+        if requested.grace_days.is_none() && settings.grace_days == 0 {
+            settings.grace_days = new.settings.grace_days;
+        }
+        if requested.purchase_months.is_none()
+            && settings.exemption_months.purchase == 0
+            && new.kind == RegistryKind::State
+        {
+            settings.exemption_months.purchase = new.settings.exemption_months.purchase;
         }
         let same = registry.kind == new.kind && registry.owner == new.owner && settings == new.settings;
         let same_key = match (&encrypted, key) {
@@ -229,10 +255,12 @@ impl Registries {
         requested: &v1::RegistrySettings,
         replace: bool,
     ) -> Result<Settings, Error> {
+        let snapshot = self.cluster.snapshot();
+        let law = snapshot.catalog.tenants.law();
         let base = match replace {
-            true => &Settings::defaults_for(registry.kind, requested.jurisdiction.as_deref().unwrap_or_default()),
+            true => &Settings::defaults_for(registry.kind, requested.jurisdiction.as_deref().unwrap_or_default(), law),
             false => match &requested.jurisdiction {
-                Some(jurisdiction) => &registry.settings.with_jurisdiction(registry.kind, jurisdiction),
+                Some(jurisdiction) => &registry.settings.with_jurisdiction(registry.kind, jurisdiction, law),
                 None => &registry.settings,
             },
         };

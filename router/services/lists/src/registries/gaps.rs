@@ -67,7 +67,7 @@ pub fn notes(registry: &Registry, uncovered: &[Area], today: Date) -> Vec<Diagno
 
 /// Returns a note describing which part of a list has expired, or `None` if no part has.
 fn expired_note(registry: &Registry, coverage: &Coverage, today: Date) -> Option<Diagnostic> {
-    let is_expired = |source: &SourceFile| source.age_days(today) > i64::from(registry.settings.max_age_days);
+    let is_expired = |source: &SourceFile| registry.settings.age_limit().days_left(source.list_date, today) < 0;
     let numbers = match coverage {
         Coverage::Everywhere(source) => is_expired(source).then(|| "the numbers that it covers".to_owned()),
         Coverage::Areas(areas) => {

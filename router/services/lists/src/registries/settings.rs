@@ -7,7 +7,7 @@
 use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::number::area::AreaSet;
 use dnc_core::number::jurisdiction::Jurisdiction;
-use dnc_core::policy::RelationshipMonths;
+use dnc_core::policy::{LAW, ListDefaults, RelationshipMonths};
 use dnc_core::registry::{
     ChangeLimits, FetchSettings, ParseSettings, Regions, RegistryKind, Schedule as StoredSchedule, Settings,
     SubscriptionAccount,
@@ -27,8 +27,6 @@ const MAX_URL_BYTES: usize = 2_048;
 /// The upper bound of the `max_age_days` setting.
 const MAX_AGE_DAYS: u16 = 366;
 const MAX_KEEP_VERSIONS: u8 = 20;
-/// The longest configurable duration of an established business relationship.
-const MAX_RELATIONSHIP_MONTHS: u8 = 120;
 /// The upper bound of the `guard.growth_percent` setting.
 const MAX_GROWTH_PERCENT: u32 = 1_000_000;
 /// The upper bound of `rate_limit`, in requests per second to a list's source.
@@ -56,6 +54,7 @@ pub fn merge(base: &Settings, requested: &v1::RegistrySettings, kind: RegistryKi
         jurisdiction,
         enabled: requested.enabled.unwrap_or(base.enabled),
         max_age_days: bounded("max_age_days", requested.max_age_days, base.max_age_days, 1, max_age_limit(kind))?,
+        grace_days: merge_grace_days(base, requested, kind)?,
         keep_versions: bounded("keep_versions", requested.keep_versions, base.keep_versions, 1, MAX_KEEP_VERSIONS)?,
         guard: ChangeLimits {
             shrink_percent: percent("guard.shrink_percent", requested.shrink, base.guard.shrink_percent, 100)?,
@@ -72,14 +71,14 @@ pub fn merge(base: &Settings, requested: &v1::RegistrySettings, kind: RegistryKi
                 requested.purchase_months,
                 base.exemption_months.purchase,
                 0,
-                MAX_RELATIONSHIP_MONTHS,
+                RelationshipMonths::MAX,
             )?,
             inquiry: bounded(
                 "exemption_months.inquiry",
                 requested.inquiry_months,
                 base.exemption_months.inquiry,
                 0,
-                MAX_RELATIONSHIP_MONTHS,
+                RelationshipMonths::MAX,
             )?,
         },
         reading: merge_parse_settings(base, requested, kind)?,
@@ -100,6 +99,13 @@ pub fn merge(base: &Settings, requested: &v1::RegistrySettings, kind: RegistryKi
     }
 }
 
+/// A new maximum age ends the grace period, which could otherwise outlast it unnoticed.
+fn merge_grace_days(base: &Settings, requested: &v1::RegistrySettings, kind: RegistryKind) -> Result<u8, InvalidField> {
+    let keeps_max_age = requested.max_age_days.is_none_or(|days| days == u32::from(base.max_age_days));
+    let max = if kind == RegistryKind::State { ListDefaults::MAX_GRACE_DAYS } else { 0 };
+    bounded("grace_days", requested.grace_days, if keeps_max_age { base.grace_days } else { 0 }, 0, max)
+}
+
 fn merge_text(field: &'static str, requested: &Option<String>, base: &str) -> Result<String, InvalidField> {
     let text = requested.as_deref().unwrap_or(base);
     InvalidField::check_len(field, text, MAX_ID_BYTES).map(|()| text.to_owned())
@@ -118,7 +124,8 @@ fn update_jurisdiction_defaults(
     kind: RegistryKind,
     settings: &mut Settings,
 ) {
-    let (old, new) = (base.clone().with_jurisdiction_defaults(kind), settings.clone().with_jurisdiction_defaults(kind));
+    // Only the country can differ here, so any law table will do.
+    let [old, new] = [base, settings].map(|settings| settings.clone().with_jurisdiction_defaults(kind, &LAW));
     if requested.max_age_days.is_none() && base.max_age_days == old.max_age_days {
         settings.max_age_days = new.max_age_days;
     }

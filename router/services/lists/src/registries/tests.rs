@@ -56,7 +56,7 @@ async fn create_is_idempotent() {
     let fake = FakeCluster::bootstrapped();
     let registries = service(&fake);
     let created = registries.create(create_request("tx", "state")).await.expect("created");
-    assert_eq!(created.registry().settings, Settings::defaults_for(RegistryKind::State, "TX"));
+    assert_eq!(created.registry().settings, Settings::defaults_for(RegistryKind::State, "TX", &dnc_core::policy::LAW));
     assert_eq!(fake.barriers(), [created.snapshot.catalog.revision]);
     let retried = registries.create(create_request("tx", "state")).await.expect("registry exists");
     assert_eq!(created.registry(), retried.registry());
@@ -70,7 +70,7 @@ async fn create_is_idempotent() {
 async fn create_matches_registry_with_legacy_defaults() {
     let fake = FakeCluster::bootstrapped();
     let registries = service(&fake);
-    let defaults = Settings::defaults_for(RegistryKind::State, "TX");
+    let defaults = Settings::defaults_for(RegistryKind::State, "TX", &dnc_core::policy::LAW);
     assert_ne!(defaults.max_age_days, FEDERAL_MAX_AGE_DAYS);
     let settings = Settings { max_age_days: FEDERAL_MAX_AGE_DAYS, ..defaults };
     let old = NewRegistry { name: "tx".into(), kind: RegistryKind::State, owner: None, settings, now_ms: 1 };

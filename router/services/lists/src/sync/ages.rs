@@ -7,6 +7,7 @@ use dnc_clock::{now_ms, today};
 use dnc_cluster::{SharedCluster, commit};
 use dnc_core::base::release::LEVEL_5;
 use dnc_core::catalog::{Catalog, Change};
+use dnc_core::registry::SourceFile;
 use dnc_core::registry::{Coverage, ExpiryNotice};
 use jiff::civil::Date;
 use tokio_util::sync::CancellationToken;
@@ -38,17 +39,17 @@ pub fn list_ages(catalog: &Catalog, today: Date) -> Vec<ListAge> {
     in_use
         .filter_map(|registry| {
             let (_, content) = registry.active_version()?;
-            let max_age = i64::from(registry.settings.max_age_days);
-            let days: Vec<i64> = match &content.coverage {
-                Coverage::Everywhere(source) => vec![source.age_days(today)],
-                Coverage::Areas(areas) => areas.values().map(|source| source.age_days(today)).collect(),
+            let days_left = |source: &SourceFile| registry.settings.age_limit().days_left(source.list_date, today);
+            let sources = match &content.coverage {
+                Coverage::Everywhere(source) => vec![source],
+                Coverage::Areas(areas) => areas.values().collect(),
             };
-            let oldest = days.iter().copied().max()?;
-            let expiring_areas = days.iter().filter(|days| max_age - **days <= WARN_DAYS).count();
+            let oldest = sources.iter().min_by_key(|source| source.list_date)?;
+            let expiring_areas = sources.iter().filter(|source| days_left(source) <= WARN_DAYS).count();
             Some(ListAge {
                 registry: registry.name.clone(),
-                days: oldest,
-                expires_in_days: max_age - oldest,
+                days: oldest.age_days(today),
+                expires_in_days: days_left(oldest),
                 expiring_areas,
             })
         })

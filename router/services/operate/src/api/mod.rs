@@ -51,6 +51,8 @@ impl Service for OperateApi {
         let mut tasks: Vec<Task> = vec![Box::pin(self.admin.clone().update_zone_metrics(context.stop.clone()))];
         if !context.settings.is_drill {
             tasks.push(Box::pin(self.clone().send_alerts(context.cluster.clone(), context.stop.clone())));
+            let (cluster, backups) = (context.cluster.clone(), self.backups.clone());
+            tasks.push(Box::pin(crate::time_sources::run(cluster, backups, context.stop.clone())));
         }
         tasks
     }

@@ -4,6 +4,7 @@
 //! not cover some area codes.
 //! A tenant's `terms` are its list subscriptions and required coverage.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use dnc_core::base::ids::TenantId;
@@ -11,7 +12,7 @@ use dnc_core::catalog::tenant::Tenant;
 use dnc_core::catalog::view::{ListAvailability, RegistryCoverage};
 use dnc_core::number::area::Area;
 use dnc_core::number::jurisdiction::Jurisdiction;
-use dnc_core::policy::{LAW, PolicyMode};
+use dnc_core::policy::{Law, PolicyMode};
 use dnc_core::registry::{Coverage, Registry, RegistryKind, SyncOutcome};
 use dnc_diagnostic::reason;
 use dnc_lists::registries::gaps;
@@ -69,7 +70,11 @@ pub fn all(inputs: &FindingInputs<'_>, tenant: Option<TenantId>) -> Vec<Finding>
         ));
     }
     let tenants = inputs.catalog.tenants.values().filter(|other| tenant.is_none_or(|tenant| tenant.id == other.id));
-    findings.extend(missing_states(&registries, &Vec::from_iter(tenants.map(AsRef::as_ref))));
+    findings.extend(missing_states(
+        inputs.catalog.tenants.law(),
+        &registries,
+        &Vec::from_iter(tenants.map(AsRef::as_ref)),
+    ));
     findings
 }
 
@@ -90,12 +95,12 @@ fn expiry_findings(
     else {
         return [None, None];
     };
-    let (name, max_age) = (&registry.name, i64::from(registry.settings.max_age_days));
+    let (name, limit) = (&registry.name, registry.settings.age_limit());
     let parts: Vec<(Option<Area>, i64)> = match &content.coverage {
-        Coverage::Everywhere(source) => vec![(None, max_age - source.age_days(inputs.today))],
+        Coverage::Everywhere(source) => vec![(None, limit.days_left(source.list_date, inputs.today))],
         Coverage::Areas(areas) => {
             let subscribed = areas.iter().filter(|(area, _)| is_subscribed(**area));
-            subscribed.map(|(area, source)| (Some(*area), max_age - source.age_days(inputs.today))).collect()
+            subscribed.map(|(area, source)| (Some(*area), limit.days_left(source.list_date, inputs.today))).collect()
         }
     };
     // For the parts whose remaining days are in `range`: the fewest remaining days, a description of the affected
@@ -258,7 +263,7 @@ fn active_waiver(registry: &Registry) -> Option<Finding> {
 
 /// Reports the states that keep their own DNC list, where one of `tenants` has a federal list but neither a state
 /// registry nor a waiver.
-fn missing_states(registries: &[&Registry], tenants: &[&Tenant]) -> Option<Finding> {
+fn missing_states(law: &Law, registries: &[&Registry], tenants: &[&Tenant]) -> Option<Finding> {
     let coverages =
         Vec::from_iter(registries.iter().map(|registry| (registry, RegistryCoverage::from_registry(registry))));
     let lacks = |tenant: &Tenant, state: Jurisdiction, area: Area| {
@@ -273,7 +278,7 @@ fn missing_states(registries: &[&Registry], tenants: &[&Tenant]) -> Option<Findi
     };
     let is_missing =
         |state: &Jurisdiction| state.areas().any(|area| tenants.iter().any(|tenant| lacks(tenant, *state, area)));
-    let missing = LAW.lists.iter().map(|(row, _)| row.jurisdiction).filter(is_missing);
+    let missing = BTreeSet::from_iter(law.lists.iter().map(|(row, _)| row.jurisdiction)).into_iter().filter(is_missing);
     let missing = Vec::from_iter(missing.map(|state| state.to_string().replace("US-", "")));
     let is_enforced = tenants.iter().all(|tenant| tenant.options.policies.state_rules == PolicyMode::Enforce);
     let effect = if is_enforced { "are UNKNOWN" } else { "can be CLEAR" };

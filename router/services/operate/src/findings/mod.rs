@@ -80,8 +80,10 @@ pub fn list(inputs: &FindingInputs<'_>, principal: &Principal) -> v1::Findings {
         findings.extend(lists::all(inputs, principal.tenant));
     }
     findings.extend(tenants::all(inputs, principal));
+    findings.extend(policies::outdated_law(inputs).filter(|_| principal.tenant.is_none()));
     findings.extend(policies::unenforced_closures(inputs, principal.tenant));
     findings.extend(policies::lost_attempts(inputs, principal.tenant));
+    findings.extend(policies::unconfirmed_clock(inputs, principal.tenant));
     findings.extend(policies::due_exemptions(inputs));
     findings.sort_by_key(|finding| finding.severity);
     let omitted = findings.len().saturating_sub(MAX_FINDINGS) as u64;

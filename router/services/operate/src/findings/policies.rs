@@ -1,15 +1,41 @@
-//! Findings (issues that need attention) about calling hours, attempt limits and line types (wireless or landline).
+//! Findings (issues that need attention) about the law table, calling hours, attempt limits and line types (wireless or landline).
+
+use std::collections::BTreeSet;
 
 use dnc_core::base::ids::TenantId;
 use dnc_core::catalog::tenant::{DEFAULT_TENANT_ID, Tenant};
 use dnc_core::catalog::view::View;
-use dnc_core::policy::{PolicyMode, Rulebook};
+use dnc_core::policy::{LAW, PolicyMode, Rulebook};
 use dnc_core::registry::{Registry, RegistryKind};
 use dnc_diagnostic::reason;
+use jiff::ToSpan;
 
 use super::Severity::{Critical, Warning};
 use super::lists::load_command;
 use super::{Finding, FindingInputs, format_days};
+
+/// Reports a law table that is older than the built-in one, or than a year.
+pub fn outdated_law(inputs: &FindingInputs<'_>) -> Option<Finding> {
+    let (date, built_in) = (inputs.catalog.tenants.law().reviewed_on, LAW.reviewed_on);
+    if date < built_in {
+        return Some(Finding::new(
+            Warning,
+            // Reference: The imported law table is older than the one in this release; compare them.
+            reason!("law_table_superseded", date = date.to_string(), built_in = built_in.to_string()),
+            format!("the imported law table is from {date}, but this release has one from {built_in}"),
+            "compare them, and then use the newer one: dnc policy import --built-in --dry-run",
+        ));
+    }
+    (date.saturating_add(1.year()) < inputs.today).then(|| {
+        Finding::new(
+            Warning,
+            // Reference: The law table was last reviewed over a year ago; upgrade, or import a reviewed one.
+            reason!("law_table_old", date = date.to_string()),
+            format!("the law table was last reviewed on {date}, over a year ago, so newer laws may be missing"),
+            "upgrade dnc, or have counsel review the output of `dnc policy export`, and then run: dnc policy import FILE",
+        )
+    })
+}
 
 /// Reports a line type file that is too old to prove that a number is a landline.
 pub fn expired_line_types(inputs: &FindingInputs<'_>, registry: &Registry) -> Option<Finding> {
@@ -93,6 +119,32 @@ pub fn lost_attempts(inputs: &FindingInputs<'_>, tenant_filter: Option<TenantId>
         )
     };
     let tenants = view.tenants.values().filter(|tenant| tenant_filter.is_none_or(|id| id == tenant.id));
+    tenants.filter_map(|tenant| finding(tenant)).collect()
+}
+
+/// Reports tenants whose attempt limits block calls until the clock is confirmed.
+pub fn unconfirmed_clock(inputs: &FindingInputs<'_>, tenant_filter: Option<TenantId>) -> Vec<Finding> {
+    if inputs.catalog.can_count_attempts(inputs.now_ms) {
+        return Vec::new();
+    }
+    let view = View { tenants: inputs.catalog.tenants.clone(), ..View::default() };
+    let finding = |tenant: &Tenant| {
+        let rules = Rulebook::for_tenant(&view, tenant.id).attempt_rules(inputs.today);
+        let states: Option<BTreeSet<_>> = rules.iter().map(|rule| rule.state.map(String::from)).collect();
+        let states = Vec::from_iter(states.unwrap_or_default());
+        let places = if states.is_empty() { "every state".into() } else { states.join(", ") };
+        let (name, now) = (&tenant.name, dnc_clock::format_rfc3339(inputs.now_ms / 1_000 * 1_000));
+        let message = format!(
+            "calls with an attempt limit are blocked in {places} for tenant {name}: the clock jumped to {now}, or the cluster was down that long, and neither NTP nor a bucket confirms the time"
+        );
+        let fix = "if the clock is wrong, correct it; otherwise run `dnc cluster confirm-clock` with today's date";
+        // Reference: Calls with an attempt limit are blocked until the clock is confirmed, after a jump or a long downtime.
+        let reason = reason!("clock_blocks_calls", states, now);
+        (!rules.is_empty()).then(|| Finding::new(Critical, reason, message, fix).with_subject(Some(tenant.id), name))
+    };
+    let tenants = view.tenants.values().filter(|tenant| {
+        tenant_filter.is_none_or(|id| id == tenant.id) && tenant.options.policies.attempts.mode == PolicyMode::Enforce
+    });
     tenants.filter_map(|tenant| finding(tenant)).collect()
 }
 

@@ -102,6 +102,7 @@ impl Exemptions {
             removed_by: request.revoked_by,
             removed_ms: clock::now_ms(),
             undo: UndoState::after(import),
+            opted_in_ms: None,
         };
         let command = |batch: &[PendingItem<()>]| ShardCommand::RevokeMany {
             tenant,
@@ -247,6 +248,8 @@ pub(super) fn is_outdated(rejection: &ShardRejection) -> bool {
         OptedOut(_)
             | Revoked(_)
             | ShardRejection::Disconnected(_)
+            | ShardRejection::FormerOwner(_)
+            | ShardRejection::NotRenewed(_)
             | NewerExemption(_)
             | EntryRemoved
             | Withdrawn { .. }

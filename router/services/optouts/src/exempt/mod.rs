@@ -257,6 +257,7 @@ impl Exemptions {
             removed_by: revocation.revoked_by,
             removed_ms: clock::now_ms(),
             undo: Default::default(),
+            opted_in_ms: None,
         };
         // Write the revocation even if no exemption is active, so that an earlier purchase, inquiry or consent cannot
         // be granted later.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::base::ids::{RequestId, ShardId, TenantId};
+use dnc_core::base::release::LEVEL_7;
 use dnc_core::number::PhoneNumber;
 use dnc_core::optouts::exemption::Basis;
 use dnc_core::optouts::reassigned::{AnswerBatch, AnswerKind, DueSearch, ReassignedAnswer};
@@ -45,7 +46,15 @@ impl Exemptions {
         let items = Vec::from_iter(items.iter().map(|item| parse(item, import)));
         check_items(&items, /* partial */ false)?;
         let items = Vec::from_iter(items.into_iter().flatten());
-        let uses_database = !dry_run && items.iter().any(|(_, answer)| answer.kind != AnswerKind::Deactivated);
+        let uses_database = !dry_run
+            && items.iter().any(|(_, answer)| !matches!(answer.kind, AnswerKind::Deactivated | AnswerKind::NewOwner));
+        if items.iter().any(|(_, answer)| answer.kind == AnswerKind::NewOwner)
+            && !self.cluster.wait_for_level(LEVEL_7).await
+        {
+            return Err(InvalidField::new("answer", "new_owner needs feature level 7")
+                .with_code("upgrade_required")
+                .into());
+        }
         let batch = AnswerBatch { tenant, items: Vec::new(), source, author, at_ms: dnc_clock::now_ms() };
         let command = |items| ShardCommand::RecordAnswers(AnswerBatch { items, ..batch.clone() });
         let mut response = v1::RecordReassignedResponse::default();
@@ -128,7 +137,7 @@ pub fn parse(
     import: Option<RequestId>,
 ) -> Result<(PhoneNumber, ReassignedAnswer), InvalidField> {
     let kind = AnswerKind::parse(&item.answer)
-        .ok_or_else(|| InvalidField::new("answer", "must be yes, no, no_data or deactivated"))?;
+        .ok_or_else(|| InvalidField::new("answer", "must be yes, no, no_data, deactivated or new_owner"))?;
     let answered_on = parse_day("answered_on", &item.answered_on)?;
     let since = if item.since.is_empty() || kind == AnswerKind::Deactivated {
         answered_on

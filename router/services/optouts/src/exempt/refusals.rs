@@ -7,14 +7,16 @@ use dnc_core::base::ids::{RequestId, ShardId, TenantId};
 use dnc_core::base::scope_name::DeclaredNames;
 use dnc_core::number::PhoneNumber;
 use dnc_core::optouts::exemption::{Basis, Refusal};
-use dnc_core::optouts::suppression::{ENTRY_OVERHEAD_BYTES, MAX_TEXT_BYTES};
+use dnc_core::optouts::suppression::{ENTRY_OVERHEAD_BYTES, MAX_TEXT_BYTES, Scope};
 use dnc_core::shard::command::{Refusals, ShardCommand, ShardReply};
 use dnc_proto::v1;
 use tokio::time::Instant;
 
 use super::{Exemptions, latest_today};
 use crate::suppress::bulk::{check_count, check_items};
-use crate::suppress::{Error, commands, ids, parse_number, request_id_or_new};
+use crate::suppress::{
+    Error, RequestSource, StopRequest, Suppressions, commands, ids, parse_number, parse_scope, request_id_or_new,
+};
 
 impl Exemptions {
     /// Succeeds only if every refusal is stored. After a failure, the request can be repeated.
@@ -24,7 +26,8 @@ impl Exemptions {
         request: v1::RecordRefusalsRequest,
     ) -> Result<v1::RecordRefusalsResponse, Error> {
         let (deadline, id, history) = (Instant::now() + self.timeout, request_id_or_new("")?, self.history());
-        let v1::RecordRefusalsRequest { items, source, recorded_by: author, import_id, dry_run } = request;
+        let v1::RecordRefusalsRequest { items, source, recorded_by: author, import_id, dry_run, add_opt_outs } =
+            request;
         InvalidField::require("source", &source, MAX_TEXT_BYTES)?;
         InvalidField::check_len("recorded_by", &author, MAX_ID_BYTES)?;
         check_count("items", items.len())?;
@@ -38,6 +41,8 @@ impl Exemptions {
         let batch = Refusals { tenant, items: Vec::new(), source, author, at_ms: dnc_clock::now_ms(), import };
         let command = |items| ShardCommand::Refuse(Refusals { items, ..batch.clone() });
         let items = latest_of_each(items.into_iter().flatten());
+        let requests =
+            items.iter().filter(|item| item.is_do_not_call && add_opt_outs && !dry_run).map(stop_request).collect();
         let size_of = |item: &Refusal| ENTRY_OVERHEAD_BYTES + item.brand.len() + batch.source.len();
         let replies =
             self.write_or_preview((tenant, deadline, dry_run), items, |item| item.number, size_of, command).await?;
@@ -46,7 +51,20 @@ impl Exemptions {
             ShardReply::Rejected(rejection) => Err(Error::Rejected(rejection)),
             _ => Err(Error::Unexpected),
         };
-        Ok(v1::RecordRefusalsResponse { consents_ended: replies.into_iter().map(count).sum::<Result<_, _>>()? })
+        let consents_ended = replies.into_iter().map(count).sum::<Result<_, _>>()?;
+        let source = RequestSource {
+            reason: "a customer record says not to call",
+            name: &batch.source,
+            author: &batch.author,
+            import,
+        };
+        let suppressions = Suppressions::new(self.cluster.clone(), self.timeout).with_limiter(self.limiter.clone());
+        let counts = suppressions.add_stop_requests(tenant, requests, source).await?;
+        Ok(v1::RecordRefusalsResponse {
+            consents_ended,
+            opt_outs: counts.entered,
+            opt_outs_outranked: counts.outranked,
+        })
     }
 
     /// Returns the reply to each command, and fails unless all were confirmed.
@@ -84,6 +102,16 @@ fn parse(item: &v1::ConsentRefusal, id: RequestId, brands: &DeclaredNames) -> Re
     let date = date.filter(|date| !Basis::WrittenConsent.is_placeholder(*date));
     let brand = brands.resolve(&item.brand).map_or("", |_| item.brand.trim()).into();
     Ok(Refusal { id, number: parse_number(&item.phone_number)?, date, brand, is_do_not_call: item.do_not_call })
+}
+
+fn stop_request(refusal: &Refusal) -> StopRequest {
+    let midnight = refusal.date.and_then(|date| jiff::tz::Offset::UTC.to_timestamp(date.into()).ok());
+    StopRequest {
+        number: refusal.number,
+        requested_ms: midnight.map(|time| time.as_millisecond().unsigned_abs()),
+        scope: parse_scope(&format!("brand {}", refusal.brand)).unwrap_or(Scope::Tenant),
+        call_id: String::new(),
+    }
 }
 
 /// Keeps the latest refusal of each number, brand and kind, which covers the earlier ones.

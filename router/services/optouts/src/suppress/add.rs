@@ -76,7 +76,13 @@ impl Suppressions {
     async fn try_add(&self, tenant: TenantId, addition: Addition) -> Result<AddResult, Error> {
         let request_id = super::request_id_or_new(&addition.request_id)?;
         let registry = addition.registry.clone();
-        let (number, mut suppression) = entry::parse_addition(addition, request_id, tenant, now_ms())?;
+        let (number, mut suppression) = entry::parse_addition(
+            addition,
+            request_id,
+            tenant,
+            self.cluster.snapshot().catalog.tenants.law(),
+            now_ms(),
+        )?;
         let target = self.resolve_target_with(writable_registry, tenant, number, &registry, request_id).await?;
         let date_warning = self.date_warning(suppression.requested_ms.is_some()).await;
         let snapshot = self.cluster.snapshot();

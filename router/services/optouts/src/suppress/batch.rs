@@ -1,7 +1,10 @@
 //! Writes many opt-outs to their shards in batched commands, and tracks the outcome of each.
 
+use std::collections::BTreeMap;
+
 use dnc_cluster::WriteError;
 use dnc_core::base::ids::{RequestId, ShardId, TenantId};
+use dnc_core::base::release::LEVEL_7;
 use dnc_core::shard::command::{Addition, ShardCommand, ShardReply};
 use dnc_core::shard::record::Record;
 use dnc_diagnostic::{Diagnose, Diagnostic, reason};
@@ -38,6 +41,8 @@ pub struct WriteSummary {
     pub added: u64,
     /// The position of each item that revoked exemptions of its number, and how many it revoked.
     pub exemptions_ended: Vec<(u64, u64)>,
+    /// The position of each row of a file that added nothing, and the ID of its entry.
+    pub repeats: Vec<(u64, RequestId)>,
 }
 
 // === impl BulkItemOutcome ===
@@ -78,6 +83,7 @@ impl Suppressions {
             total.outcomes.extend(summary.outcomes);
             total.added += summary.added;
             total.exemptions_ended.extend(summary.exemptions_ended);
+            total.repeats.extend(summary.repeats);
         }
         total
     }
@@ -100,31 +106,45 @@ impl Suppressions {
                 summary.outcomes.extend(batch.into_iter().map(|item| (item.position, outcome.clone())));
                 continue;
             }
-            let command = ShardCommand::SuppressMany {
-                request: ids::for_batch(tenant, request_id, batch.iter().map(|item| item.addition.suppression.id)),
-                additions: batch.iter().map(|item| item.addition.clone()).collect(),
-            };
-            let outcome = match self.write_additions(shard, &command, &batch, deadline).await {
-                Ok(ShardReply::SuppressedMany { added, exemptions_ended }) => {
-                    summary.added += added;
-                    let position_of =
-                        |id| batch.iter().find(|item| item.addition.suppression.id == id).map(|item| item.position);
-                    let ended = exemptions_ended.into_iter().filter_map(|(id, ended)| Some((position_of(id)?, ended)));
-                    summary.exemptions_ended.extend(ended);
-                    BulkItemOutcome::Acknowledged
-                }
-                Ok(ShardReply::Rejected(_)) if batch.len() > 1 => {
-                    let rest = batch.split_off(batch.len() / 2);
-                    pending.extend([rest, batch]);
-                    continue;
-                }
-                Ok(ShardReply::Rejected(error)) => BulkItemOutcome::Rejected(error.diagnostic()),
-                Ok(_) => BulkItemOutcome::Unknown,
-                Err(error) => error.into(),
-            };
+            let request = ids::for_batch(tenant, request_id, batch.iter().map(|item| item.addition.suppression.id));
+            let command = self.addition_command(request, batch.iter().map(|item| item.addition.clone()).collect());
+            let outcome =
+                match self.write_additions(shard, &command, &batch, deadline).await.map(ShardReply::into_additions) {
+                    Ok(Ok((added, repeats, exemptions_ended))) => {
+                        summary.added += added;
+                        let positions =
+                            BTreeMap::from_iter(batch.iter().map(|item| (item.addition.suppression.id, item.position)));
+                        let position_of = |id| positions.get(&id).copied();
+                        summary
+                            .repeats
+                            .extend(repeats.into_iter().filter_map(|(id, entry)| Some((position_of(id)?, entry))));
+                        let ended =
+                            exemptions_ended.into_iter().filter_map(|(id, ended)| Some((position_of(id)?, ended)));
+                        summary.exemptions_ended.extend(ended);
+                        BulkItemOutcome::Acknowledged
+                    }
+                    Ok(Err(ShardReply::Rejected(_))) if batch.len() > 1 => {
+                        let rest = batch.split_off(batch.len() / 2);
+                        pending.extend([rest, batch]);
+                        continue;
+                    }
+                    Ok(Err(ShardReply::Rejected(error))) => BulkItemOutcome::Rejected(error.diagnostic()),
+                    Ok(_) => BulkItemOutcome::Unknown,
+                    Err(error) => error.into(),
+                };
             summary.outcomes.extend(batch.iter().map(|item| (item.position, outcome.clone())));
         }
         summary
+    }
+
+    /// The command for opt-outs of one shard. Until a restore or recovery is confirmed, even a file's repeats are stored,
+    /// because the removal of the earlier entries may still arrive from the change log.
+    pub(super) fn addition_command(&self, request: RequestId, additions: Vec<Addition>) -> ShardCommand {
+        let is_row = |first: &Addition| first.suppression.import.is_some() && !self.is_unconfirmed(first.number);
+        match additions.first().is_some_and(is_row) && self.cluster.snapshot().catalog.level >= LEVEL_7 {
+            true => ShardCommand::SuppressRows { request, additions },
+            false => ShardCommand::SuppressMany { request, additions },
+        }
     }
 
     /// A file that is imported again adds no entries. While the removal of its earlier ones can still be restored, they

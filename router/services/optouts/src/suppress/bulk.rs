@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use super::batch::PendingEntry;
 use super::remove::{EntrySelector, RemovalReason};
-use super::reused_file::{date_old_rows, is_undated_file};
+use super::reused_file::{date_old_rows, is_undated_file, valid_numbers};
 use super::target::{RequestTarget, internal_registry, name_or_default, shard_for, writable_registry};
 use super::{Addition, Bulk, BulkItemOutcome, BulkRemoval, Error, ItemError, Suppressions, entry, ids, scopes};
 use crate::telemetry;
@@ -53,6 +53,8 @@ pub struct BulkItemResult {
     pub kept: u64,
     /// How many of the number's exemptions the opt-out revoked.
     pub exemptions_ended: u64,
+    /// Whether a file's row added nothing, because the entry `id` was already active.
+    pub is_repeat: bool,
 }
 
 // === impl BulkItemResult ===
@@ -60,7 +62,7 @@ pub struct BulkItemResult {
 impl BulkItemResult {
     /// Creates a result with all counts at 0.
     pub fn new(outcome: BulkItemOutcome, id: Option<RequestId>, number: Option<PhoneNumber>) -> BulkItemResult {
-        BulkItemResult { outcome, id, number, removed: 0, kept: 0, exemptions_ended: 0 }
+        BulkItemResult { outcome, id, number, removed: 0, kept: 0, exemptions_ended: 0, is_repeat: false }
     }
 
     fn malformed(error: &InvalidField) -> BulkItemResult {
@@ -130,9 +132,12 @@ impl Suppressions {
         for (position, ended) in summary.exemptions_ended {
             results[index(position)].exemptions_ended = ended;
         }
+        for &(position, id) in &summary.repeats {
+            (results[index(position)].id, results[index(position)].is_repeat) = (Some(id), true);
+        }
         let result = BulkWriteResult { request_id, items: results, notes };
         result.record_outcomes("add");
-        self.counters.add_suppressions(tenant, result.acknowledged(), 0);
+        self.counters.add_suppressions(tenant, result.acknowledged() - summary.repeats.len() as u64, 0);
         Ok(result)
     }
 
@@ -150,11 +155,12 @@ impl Suppressions {
 
         check_items(&numbers, request.partial)?;
         if is_undated && snapshot.catalog.level >= LEVEL_5 {
-            let histories = self.opt_out_histories((tenant, registry.id), &numbers, deadline).await?;
+            let histories = self.opt_out_histories((tenant, registry.id), valid_numbers(&numbers), deadline).await?;
             date_old_rows(&mut numbers, &histories);
         }
         let removals = numbers.into_iter().enumerate().map(|(position, item)| {
-            let selector = EntrySelector::Matching(filter.with_opt_in(item.as_ref().ok().and_then(|(_, ms)| *ms)));
+            let opted_in_ms = item.as_ref().ok().and_then(|(_, ms)| *ms);
+            let selector = EntrySelector::Matching(filter.with_opt_in(opted_in_ms));
             let target = item.map(|(number, _)| RequestTarget {
                 number,
                 registry: registry.id,
@@ -163,10 +169,11 @@ impl Suppressions {
                 request_id: ids::for_item(tenant, request_id, position),
                 deadline,
             });
-            let reason = &reason;
+            // The times that an undated file gets are only bounds.
+            let reason = RemovalReason { opted_in_ms: opted_in_ms.filter(|_| !is_undated), ..reason.clone() };
             async move {
                 match target {
-                    Ok(target) => self.remove_item(tenant, &target, selector, reason).await,
+                    Ok(target) => self.remove_item(tenant, &target, selector, &reason).await,
                     Err(error) => BulkItemResult::malformed(&error),
                 }
             }
@@ -251,7 +258,7 @@ pub(super) fn parse_item(
     }
     let registry = writable_registry(snapshot, tenant, name_or_default(&addition.registry));
     let registry = registry.map_err(|error| InvalidField::new("registry", error.to_string()))?.id;
-    let (number, suppression) = entry::parse_addition(addition, id, tenant, now)?;
+    let (number, suppression) = entry::parse_addition(addition, id, tenant, snapshot.catalog.tenants.law(), now)?;
     Ok(command::Addition { number, registry, suppression })
 }
 
@@ -264,10 +271,7 @@ pub(super) fn parse_removals(request: &BulkRemoval) -> Result<Vec<RemovalItem>, 
     if ![0, phone_numbers.len()].contains(&opted_in_at.len()) {
         return Err(InvalidField::new("opted_in_at", "must have one item for each phone number"));
     }
-    let time = |text: &String| {
-        let time = entry::parse_requested_at(text, now_ms()).ok().flatten();
-        time.ok_or_else(|| InvalidField::new("opted_in_at", "must be a past date or RFC 3339 time"))
-    };
+    let time = |text: &String| entry::parse_opt_in(text, now_ms());
     let parse = |(index, number): (usize, &String)| {
         Ok((super::parse_number(number)?, opted_in_at.get(index).map(time).transpose()?))
     };

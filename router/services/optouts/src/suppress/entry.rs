@@ -6,10 +6,14 @@ use dnc_clock::DAY_MS;
 use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::base::ids::{RequestId, TenantId};
 use dnc_core::number::PhoneNumber;
+use dnc_core::number::jurisdiction::Jurisdiction;
 use dnc_core::optouts::suppression::{self, Origin, Scope, Suppression};
+use dnc_core::policy::Law;
 use dnc_core::shard::query::SuppressionEntry;
 use dnc_proto::v1;
-use jiff::Timestamp;
+use jiff::civil::Date;
+use jiff::tz::Offset;
+use jiff::{Timestamp, ToSpan};
 
 use super::{Addition, details};
 
@@ -28,18 +32,23 @@ pub fn parse_addition(
     mut request: Addition,
     id: RequestId,
     tenant: TenantId,
+    law: &Law,
     now_ms: u64,
 ) -> Result<(PhoneNumber, Suppression), InvalidField> {
     let number = parse_number(&request.phone_number)?;
     let origin = parse_origin(&request.origin)?;
     let mut expires_ms = parse_expiry(&request.expires_at, request.expires_in, now_ms)?;
+    let requested_ms = parse_requested_at(&request.requested_at, now_ms)?;
     if origin == Origin::Consumer && !request.force {
         let field = if request.expires_in.is_some() { "expires_in" } else { "expires_at" };
-        expires_ms = expires_ms.map(|expiry_ms| enforce_min_duration(field, expiry_ms, now_ms)).transpose()?;
+        let start_ms = requested_ms.unwrap_or(now_ms);
+        expires_ms = expires_ms.map(|expiry_ms| enforce_min_duration(field, expiry_ms, start_ms)).transpose()?;
+        // Rejecting the request would lose the opt-outs of a client that sends one expiry for every state.
+        expires_ms = expires_ms.map(|expiry_ms| expiry_ms.max(earliest_state_expiry(law, number, start_ms)));
     }
     let entry = Suppression {
         scope: parse_scope(&request.scope)?,
-        requested_ms: parse_requested_at(&request.requested_at, now_ms)?,
+        requested_ms,
         expires_ms,
         details: details::encode_suppression(&request.take_details())?,
         ..Suppression::new(id, tenant, origin, now_ms)
@@ -73,6 +82,7 @@ pub fn removal_to_proto(removal: suppression::Removal) -> v1::Removal {
         reason: removal.reason,
         removed_by: removal.removed_by,
         removed_at: format_time(removal.removed_ms),
+        opted_in_at: removal.opted_in_ms.map_or_else(String::new, format_time),
     }
 }
 
@@ -102,6 +112,12 @@ pub fn parse_requested_at(text: &str, added_ms: u64) -> Result<Option<u64>, Inva
     }
 }
 
+/// Parses the time at which the consumer opted in again.
+pub fn parse_opt_in(text: &str, now_ms: u64) -> Result<u64, InvalidField> {
+    let time = parse_requested_at(text, now_ms).ok().flatten();
+    time.ok_or_else(|| InvalidField::new("opted_in_at", "must be a past date or RFC 3339 time"))
+}
+
 /// Formats Unix milliseconds as an RFC 3339 time in UTC.
 pub fn format_time(ms: u64) -> String {
     dnc_clock::timestamp_at(ms).to_string()
@@ -118,8 +134,8 @@ pub fn parse_origin(text: &str) -> Result<Origin, InvalidField> {
 
 /// Returns the expiry of a consumer's opt-out, rounded up to 5 years if it is slightly short. Fails if it is any
 /// shorter.
-fn enforce_min_duration(field: &'static str, expiry_ms: u64, now_ms: u64) -> Result<u64, InvalidField> {
-    let earliest = now_ms + MIN_DURATION_MS;
+fn enforce_min_duration(field: &'static str, expiry_ms: u64, start_ms: u64) -> Result<u64, InvalidField> {
+    let earliest = start_ms + MIN_DURATION_MS;
     if expiry_ms + DURATION_TOLERANCE_MS < earliest {
         let requirement = "a consumer's opt-out must be honored for at least 5 years (47 CFR 64.1200(d)(6))";
         let until = format_time(earliest);
@@ -129,6 +145,17 @@ fn enforce_min_duration(field: &'static str, expiry_ms: u64, now_ms: u64) -> Res
         ));
     }
     Ok(expiry_ms.max(earliest))
+}
+
+/// The earliest expiry of a consumer's opt-out that the states of a number's area code allow, or 0. It is the end of a
+/// year, so that an undated row does not get a later one each night.
+fn earliest_state_expiry(law: &Law, number: PhoneNumber, start_ms: u64) -> u64 {
+    let day = dnc_clock::utc_date(start_ms);
+    let rows = Jurisdiction::for_area(number.area())
+        .iter()
+        .filter_map(|state| Law::row_on(&law.opt_out_years, *state, Date::MAX));
+    let end = rows.map(|(_, years)| day.first_of_year().saturating_add((i16::from(*years) + 1).years())).max();
+    end.and_then(|end| Offset::UTC.to_timestamp(end.into()).ok()).map_or(0, |end| end.as_millisecond().unsigned_abs())
 }
 
 /// Parses the calls to which an opt-out applies: `tenant` (the default), `brand NAME` or `campaign NAME`.
@@ -239,7 +266,8 @@ mod tests {
                 force,
                 ..Addition::default()
             };
-            super::parse_addition(request, RequestId(1), TenantId(1), now).map(|(_, entry)| entry.expires_ms)
+            super::parse_addition(request, RequestId(1), TenantId(1), &dnc_core::policy::LAW, now)
+                .map(|(_, entry)| entry.expires_ms)
         };
         let days = |days: u64| days * DAY_MS / 1_000;
         for short in [1, days(365), days(1_820)] {
@@ -252,6 +280,26 @@ mod tests {
             assert_eq!(parse("", false, days(five_years) - 30), Ok(Some(now + MIN_DURATION_MS)));
         }
         assert_eq!(parse("", false, days(3_000)), Ok(Some(now + 3_000 * DAY_MS)));
+    }
+
+    #[test]
+    fn consumer_opt_out_in_virginia_is_extended_to_10_years_unless_forced() {
+        let now = parse_time("now", "2027-03-01T12:00:00Z").expect("a time");
+        let expiry = |expires_at: &str, force| {
+            let request = Addition {
+                phone_number: "8045550100".into(),
+                expires_at: expires_at.into(),
+                force,
+                ..Addition::default()
+            };
+            let (_, entry) =
+                super::parse_addition(request, RequestId(1), TenantId(1), &dnc_core::policy::LAW, now).expect("valid");
+            entry.expires_ms.map(format_time).unwrap_or_default()
+        };
+        assert_eq!(expiry("2032-03-01T12:00:00Z", false), "2038-01-01T00:00:00Z");
+        assert_eq!(expiry("2032-03-01T12:00:00Z", true), "2032-03-01T12:00:00Z");
+        assert_eq!(expiry("2040-01-01T00:00:00Z", false), "2040-01-01T00:00:00Z");
+        assert_eq!(expiry("", false), "");
     }
 
     #[test]

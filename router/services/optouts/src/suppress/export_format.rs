@@ -217,6 +217,7 @@ pub fn parse_entry(
         },
         details: details::encode_suppression(&message.take_details())?,
         import: None,
+        repeats: None,
     };
     Ok((super::parse_number(&message.phone_number)?, entry))
 }

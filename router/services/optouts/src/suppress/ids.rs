@@ -14,6 +14,11 @@ pub fn for_item(tenant: TenantId, request: RequestId, position: usize) -> Reques
     derive("item", tenant, request, [u128::try_from(position).expect("a usize fits")])
 }
 
+/// Derives the ID of the opt-out for a request in another record. `request` is a hash, so its timestamp must not be kept.
+pub fn for_stop_request(tenant: TenantId, request: RequestId, generation: u128) -> RequestId {
+    derive("call", tenant, RequestId(0), [request.0, generation])
+}
+
 /// Derives the ID of the command that writes `entries`. Different entries produce a different ID.
 pub fn for_batch(tenant: TenantId, request: RequestId, entries: impl IntoIterator<Item = RequestId>) -> RequestId {
     derive("batch", tenant, request, entries.into_iter().map(|id| id.0))

@@ -34,6 +34,7 @@ pub mod repeated;
 mod reused_file;
 mod scopes;
 mod search;
+mod stop_requests;
 mod target;
 mod verify;
 
@@ -59,6 +60,7 @@ pub use self::error::{Error, ItemError};
 pub use self::export_format::{ExportReader, Format, parse_entry as read_entry};
 pub use self::import::MAX_CHUNK_BYTES;
 pub use self::records::RecordSplitter;
+pub use self::stop_requests::{RequestCounts, RequestSource, StopRequest};
 pub use dnc_api::fields::{parse_number, request_id_or_new};
 // Short aliases for the API messages.
 pub use dnc_proto::v1::{
@@ -97,6 +99,11 @@ impl Suppressions {
     pub fn new(cluster: SharedCluster, timeout: Duration) -> Self {
         let streams = FairSemaphore::new(MAX_STREAMS);
         Self { cluster, timeout, streams, limiter: BulkLimiter::default(), counters: CheckCounters::default() }
+    }
+
+    /// Shares the limit on bulk writes with another service.
+    pub(crate) fn with_limiter(self, limiter: BulkLimiter) -> Self {
+        Self { limiter, ..self }
     }
 
     /// Returns a handle to the same service with a different request timeout.

@@ -4,14 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_clock::now_ms;
 use dnc_core::base::ids::TenantId;
-use dnc_core::shard::command::{ShardCommand, ShardReply};
 use dnc_history::History;
 use dnc_proto::v1::BulkEffect;
 use tokio::time::Instant;
 
 use super::bulk::{check_count, check_items, parse_item, parse_removals};
 use super::remove::RemovalReason;
-use super::reused_file::{date_old_rows, is_undated_file};
+use super::reused_file::{date_old_rows, is_undated_file, valid_numbers};
 use super::target::{internal_registry, name_or_default};
 use super::{Bulk, BulkRemoval, Error, Suppressions, ids, request_id_or_new};
 
@@ -27,15 +26,20 @@ impl Suppressions {
         let items = Vec::from_iter(request.items.into_iter().enumerate().map(parse));
         check_items(&items, request.partial)?;
         let mut additions = Vec::from_iter(items.into_iter().flatten());
-        additions.iter_mut().for_each(|addition| addition.suppression.details.clear());
+        let import = request.import_id.parse().ok();
+        for addition in &mut additions {
+            (addition.suppression.details, addition.suppression.import) = (Vec::new(), import);
+            super::scopes::normalize(&snapshot.catalog, &mut addition.suppression);
+        }
         let mut effect = BulkEffect::default();
-        let command = |additions| ShardCommand::SuppressMany { request: id, additions };
+        let command = |additions| self.addition_command(id, additions);
         for reply in self.history().preview_all(additions, |addition| addition.number, command).await? {
-            let ShardReply::SuppressedMany { added, exemptions_ended } = reply else { return Err(Error::Unexpected) };
+            let (added, repeats, exemptions_ended) = reply.into_additions().map_err(|_| Error::Unexpected)?;
+            effect.unchanged += repeats.len() as u64;
             effect.applied += added;
             effect.exemptions_ended += exemptions_ended.iter().map(|(_, ended)| ended).sum::<u64>();
         }
-        Ok(BulkEffect { rejected: count as u64 - effect.applied, ..effect })
+        Ok(BulkEffect { rejected: count as u64 - effect.applied - effect.unchanged, ..effect })
     }
 
     /// Counts the opt-outs that a request would remove.
@@ -49,7 +53,7 @@ impl Suppressions {
         let registry = internal_registry(&snapshot, tenant, name)?.id;
         let filter = self.removal_filter(tenant, &request.request_id, &request.scope)?;
         let filter = filter.with_opt_in(self.history().first_removal_ms(tenant, &request.file_sha256).await?);
-        let histories = self.opt_out_histories((tenant, registry), &items, deadline).await?;
+        let histories = self.opt_out_histories((tenant, registry), valid_numbers(&items), deadline).await?;
         if is_undated {
             date_old_rows(&mut items, &histories);
         }

@@ -10,7 +10,7 @@
 use dnc_clock::{DAY_MS, now_ms};
 use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::base::ids::{ParseRequestIdError, RequestId, TenantId};
-use dnc_core::base::release::LEVEL_5;
+use dnc_core::base::release::{LEVEL_5, LEVEL_7};
 use dnc_core::catalog::RestoreRecord;
 use dnc_core::number::PhoneNumber;
 use dnc_core::optouts::suppression::{self, MAX_TEXT_BYTES, Scope, Suppression};
@@ -71,6 +71,7 @@ pub enum ScopeFilter {
 pub struct RemovalReason {
     pub reason: String,
     pub removed_by: String,
+    pub opted_in_ms: Option<u64>,
 }
 
 // === impl RemovalReason ===
@@ -80,7 +81,7 @@ impl RemovalReason {
     pub fn new(reason: String, removed_by: String) -> Result<RemovalReason, InvalidField> {
         InvalidField::require("reason", &reason, MAX_TEXT_BYTES)?;
         InvalidField::check_len("removed_by", &removed_by, MAX_ID_BYTES)?;
-        Ok(RemovalReason { reason, removed_by })
+        Ok(RemovalReason { reason, removed_by, opted_in_ms: None })
     }
 }
 
@@ -109,12 +110,13 @@ impl RemovalFilter {
 
 /// The latest time at which the consumer may have requested an opt-out.
 fn last_requested_ms(entry: &Suppression) -> u64 {
-    match entry.requested_ms {
+    let own_ms = match entry.requested_ms {
         // A verification can stand for a repeated request.
         _ if entry.verified_ms > entry.added_ms => entry.verified_ms,
         Some(date_ms) if date_ms.is_multiple_of(DAY_MS) => (date_ms + DAY_MS - 1).min(entry.added_ms),
         requested_ms => requested_ms.unwrap_or(entry.added_ms),
-    }
+    };
+    own_ms.max(entry.repeats.as_ref().map_or(0, |repeats| repeats.undated_ms))
 }
 
 // === impl ScopeFilter ===
@@ -213,14 +215,21 @@ impl Suppressions {
     }
 
     async fn try_remove(&self, tenant: TenantId, request: Removal) -> Result<RemoveResult, Error> {
-        let reason = RemovalReason::new(request.reason, request.removed_by)?;
+        let opted_in = Some(request.opted_in_at.as_str()).filter(|text| !text.is_empty());
+        let opted_in_ms = opted_in.map(|text| entry::parse_opt_in(text, now_ms())).transpose()?;
+        let reason = RemovalReason { opted_in_ms, ..RemovalReason::new(request.reason, request.removed_by)? };
         let request_id = super::request_id_or_new(&request.request_id)?;
         let selector = match parse_entry_ids(&request.entry_ids)? {
-            entries if entries.is_empty() => {
-                EntrySelector::Matching(self.removal_filter(tenant, &request.request_id, &request.scope)?)
-            }
+            entries if entries.is_empty() => EntrySelector::Matching(
+                self.removal_filter(tenant, &request.request_id, &request.scope)?.with_opt_in(opted_in_ms),
+            ),
             _ if !request.scope.is_empty() => {
                 return Err(InvalidField::new("scope", "cannot be combined with entry_ids")
+                    .with_code("conflicting_fields")
+                    .into());
+            }
+            _ if opted_in_ms.is_some() => {
+                return Err(InvalidField::new("opted_in_at", "cannot be combined with entry_ids")
                     .with_code("conflicting_fields")
                     .into());
             }
@@ -276,6 +285,7 @@ impl Suppressions {
                     removed_by: details.removed_by.clone(),
                     removed_ms: now_ms(),
                     undo: Default::default(),
+                    opted_in_ms: details.opted_in_ms.filter(|_| self.cluster.snapshot().catalog.level >= LEVEL_7),
                 },
             };
             match self.write(target, &command).await? {

@@ -24,7 +24,12 @@ impl TenantsApi {
         _: v1::GetReadinessRequest,
     ) -> Result<v1::Readiness> {
         let current = self.tenants.get_by_id(tenant)?;
-        Ok(policies::readiness(&current.snapshot.view, current.tenant(), dnc_clock::timestamp()))
+        Ok(policies::readiness(
+            &current.snapshot.catalog,
+            &current.snapshot.view,
+            current.tenant(),
+            dnc_clock::timestamp(),
+        ))
     }
 
     pub(crate) async fn get_policies(
@@ -43,6 +48,15 @@ impl TenantsApi {
         patch: v1::PoliciesPatch,
     ) -> Result<v1::Policies> {
         Ok(policies_to_proto(&self.tenants.patch_policies(tenant, &patch).await?))
+    }
+
+    pub(crate) async fn get_law_table(
+        &self,
+        _: &Call,
+        _: TenantId,
+        request: v1::GetLawTableRequest,
+    ) -> Result<v1::LawTable> {
+        Ok(self.tenants.law_table(&request))
     }
 }
 

@@ -6,9 +6,7 @@ mod patch;
 mod readiness;
 mod show;
 
-use dnc_core::catalog::tenant::DEFAULT_TENANT_ID;
-use dnc_core::catalog::view::View;
-use dnc_core::policy::{HoursRule, RuleSource, Rulebook};
+use dnc_core::policy::{HoursRule, Law, RuleSource, Rulebook};
 use jiff::civil::Date;
 use serde::Serialize;
 
@@ -25,9 +23,8 @@ fn content_id(rule: &impl Serialize) -> String {
 
 /// Returns the built-in rule for the same jurisdiction and call type that applies when `rule` takes effect, or on
 /// `today` if that is later.
-fn matching_built_in(rule: &HoursRule, today: Date) -> Option<HoursRule> {
-    let (view, day) = (View::default(), rule.effective.max(Some(today)));
-    let sources = Rulebook::for_tenant(&view, DEFAULT_TENANT_ID).sources().into_iter();
+fn matching_built_in(law: &Law, rule: &HoursRule, today: Date) -> Option<HoursRule> {
+    let (sources, day) = (Rulebook::new(law, None, None).sources().into_iter(), rule.effective.max(Some(today)));
     let built_in = sources.filter(|(source, _)| *source == RuleSource::BuiltIn).flat_map(|(_, rules)| &rules.hours);
     let matching = built_in.filter(|other| {
         (other.jurisdiction, other.automated_only) == (rule.jurisdiction, rule.automated_only) && other.effective <= day

@@ -7,7 +7,7 @@ use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::base::scope_name::DeclaredNames;
 use dnc_core::catalog::tenant::TenantOptions;
 use dnc_core::policy::{
-    CallProfile, Channel, Closure, Consent, ConsentRule, HoursRule, LAW, LineType, PolicyMode, PolicyRules, Purpose,
+    CallProfile, Channel, Closure, Consent, ConsentRule, HoursRule, Law, LineType, PolicyMode, PolicyRules, Purpose,
     Relationship, Technology, Window, parse_jurisdiction, parse_state,
 };
 use dnc_proto::v1;
@@ -28,6 +28,7 @@ const CLOSURE_RETENTION: SignedDuration = SignedDuration::from_hours(90 * 24);
 pub fn apply(
     mut options: TenantOptions,
     patch: &v1::PoliciesPatch,
+    law: &Law,
     now: Timestamp,
 ) -> Result<TenantOptions, InvalidField> {
     if *patch == (v1::PoliciesPatch { global: patch.global, ..Default::default() }) {
@@ -37,6 +38,7 @@ pub fn apply(
         );
     }
     let has_modes = patch.accept_attempt_gap
+        || patch.enforce_recorded_voice.is_some()
         || [&patch.hours, &patch.consent, &patch.state_rules, &patch.attempts].iter().any(|mode| !mode.is_empty());
     if patch.global
         && (has_modes || patch.defaults.len() + patch.add_state_waivers.len() + patch.remove_state_waivers.len() > 0)
@@ -56,12 +58,13 @@ pub fn apply(
     ] {
         *mode = if text.is_empty() { *mode } else { PolicyMode::parse(field, text)? };
     }
+    settings.enforces_recorded_voice = patch.enforce_recorded_voice.unwrap_or(settings.enforces_recorded_voice);
     for state in &patch.remove_state_waivers {
         settings.waived_states.remove(&parse_state(state)?);
     }
     for waiver in &patch.add_state_waivers {
         let state = parse_state(&waiver.state)?;
-        if LAW.lists.iter().all(|(row, _)| row.jurisdiction != state) {
+        if law.lists.iter().all(|(row, _)| row.jurisdiction != state) {
             return Err(InvalidField::new("state", format!("{state} keeps no DNC list, so there is nothing to waive")));
         }
         settings.waived_states.insert(state, parse_text("reason", &waiver.reason)?);
@@ -93,7 +96,7 @@ pub fn apply(
     } else {
         (&mut settings.rules, MAX_TENANT_RULES)
     };
-    change_rules(rules, patch, now)?;
+    change_rules(rules, patch, law, now)?;
     super::attempts::change_rules(&mut rules.attempts, patch, now)?;
     if rules.hours.len() + rules.consent.len() + rules.closures.len() > max {
         return Err(InvalidField::new(
@@ -104,7 +107,12 @@ pub fn apply(
     Ok(options)
 }
 
-fn change_rules(rules: &mut PolicyRules, patch: &v1::PoliciesPatch, now: Timestamp) -> Result<(), InvalidField> {
+fn change_rules(
+    rules: &mut PolicyRules,
+    patch: &v1::PoliciesPatch,
+    law: &Law,
+    now: Timestamp,
+) -> Result<(), InvalidField> {
     // Unknown IDs are ignored, so that a retry succeeds.
     rules.hours.retain(|rule| !patch.remove.contains(&content_id(rule)));
     rules.consent.retain(|rule| !patch.remove.contains(&content_id(rule)));
@@ -116,7 +124,7 @@ fn change_rules(rules: &mut PolicyRules, patch: &v1::PoliciesPatch, now: Timesta
     for rule in &patch.add_hours_rules {
         let mut new = parse_hours_rule(rule, yesterday)?;
         // Changing the weekday hours must not allow calls on a Sunday or holiday that the replaced rule forbids.
-        if let Some(old) = super::matching_built_in(&new, yesterday).filter(|_| patch.global) {
+        if let Some(old) = super::matching_built_in(law, &new, yesterday).filter(|_| patch.global) {
             let inherit = |input: &str, new_day: Window, old_day: Window| {
                 if input.is_empty() && old_day != old.weekdays { old_day.intersection(new_day) } else { new_day }
             };
@@ -250,16 +258,17 @@ mod tests {
     #[test]
     fn a_closure_is_widened_to_whole_minutes_added_once_and_removed_by_its_id() {
         let patch = closure_patch("", "2026-09-02T00:00:01Z");
-        let once = apply(TenantOptions::default(), &patch, timestamp("2026-09-01T10:00:59Z")).unwrap();
+        let once =
+            apply(TenantOptions::default(), &patch, &dnc_core::policy::LAW, timestamp("2026-09-01T10:00:59Z")).unwrap();
         let closure = &once.policies.rules.closures[0];
         assert_eq!(
             (closure.start, closure.end),
             (timestamp("2026-09-01T10:00:00Z"), Some(timestamp("2026-09-02T00:01:00Z")))
         );
         let later = timestamp("2026-09-01T10:01:02Z");
-        assert_eq!(apply(once.clone(), &patch, later).unwrap(), once);
+        assert_eq!(apply(once.clone(), &patch, &dnc_core::policy::LAW, later).unwrap(), once);
         let removal = v1::PoliciesPatch { remove: vec![content_id(closure)], ..Default::default() };
-        assert_eq!(apply(once.clone(), &removal, later).unwrap(), TenantOptions::default());
+        assert_eq!(apply(once.clone(), &removal, &dnc_core::policy::LAW, later).unwrap(), TenantOptions::default());
     }
 
     #[test]
@@ -271,8 +280,10 @@ mod tests {
             ..Default::default()
         };
         let patch = v1::PoliciesPatch { add_hours_rules: vec![rule], global: true, ..Default::default() };
-        let new =
-            &apply(TenantOptions::default(), &patch, timestamp("2026-09-01T10:00:00Z")).unwrap().global_rules.hours[0];
+        let new = &apply(TenantOptions::default(), &patch, &dnc_core::policy::LAW, timestamp("2026-09-01T10:00:00Z"))
+            .unwrap()
+            .global_rules
+            .hours[0];
         assert_eq!((new.saturday, new.sunday, new.holidays), (new.weekdays, Window::CLOSED, Some(Window::CLOSED)));
     }
 
@@ -293,7 +304,9 @@ mod tests {
             ("end", closure_patch("2025-09-01T00:00:00Z", "2025-09-02T00:00:00Z")),
         ] {
             assert_eq!(
-                apply(TenantOptions::default(), &patch, timestamp("2026-09-01T10:00:00Z")).unwrap_err().field,
+                apply(TenantOptions::default(), &patch, &dnc_core::policy::LAW, timestamp("2026-09-01T10:00:00Z"))
+                    .unwrap_err()
+                    .field,
                 field
             );
         }

@@ -1,13 +1,17 @@
 //! Predicts whether a tenant can call now, by giving a sample number in each area code to the code that evaluates checks.
 
+use dnc_core::catalog::Catalog;
 use dnc_core::catalog::tenant::Tenant;
 use dnc_core::catalog::view::View;
 use dnc_core::number::PhoneNumber;
 use dnc_core::number::area::Area;
 use dnc_core::number::jurisdiction::Jurisdiction;
-use dnc_core::policy::{Address, CallProfile, Compliance, LineType, LocationId, PolicyMode, Rulebook};
+use dnc_core::policy::{
+    Address, AttemptDenial, CallProfile, Compliance, LineType, LocationId, PolicyMode, Rulebook, StateSet,
+};
 use dnc_core::registry::RegistryKind;
-use dnc_core::verdict::{CallScope, CheckTime, Evaluation, Matches, Verdict, evaluate};
+use dnc_core::shard::attempts::CallTags;
+use dnc_core::verdict::{CallScope, Cause, CheckTime, Evaluation, Matches, Verdict, evaluate};
 use dnc_proto::v1;
 use dnc_read::policy::{PolicyColumns, SharedResult, evaluate_consent, evaluate_hours};
 use dnc_read::route::Evaluations;
@@ -16,7 +20,7 @@ use jiff::Timestamp;
 /// There are several, so that a rule for one exchange does not stand for the whole area code.
 const SAMPLE_DIGITS: [u64; 3] = [5_550_100, 2_374_816, 8_649_253];
 
-pub fn readiness(view: &View, tenant: &Tenant, at: Timestamp) -> v1::Readiness {
+pub fn readiness(catalog: &Catalog, view: &View, tenant: &Tenant, at: Timestamp) -> v1::Readiness {
     let now = CheckTime { today: jiff::tz::Offset::UTC.to_datetime(at).date(), ms: at.as_millisecond().unsigned_abs() };
     let mut groups = Vec::<(v1::AreaReadiness, Vec<String>)>::new();
     for area in (0..Area::END).filter_map(|code| Area::try_from(code).ok()) {
@@ -24,7 +28,16 @@ pub fn readiness(view: &View, tenant: &Tenant, at: Timestamp) -> v1::Readiness {
             continue;
         };
         let Some(sample) = evaluate_sample(view, tenant, area, now) else { continue };
-        let result = v1::AreaReadiness { region: region.to_string(), ..apply_policies(view, tenant, sample, at) };
+        let doubt = attempts_doubt(catalog, view, tenant, sample.0, now);
+        let mut result = v1::AreaReadiness { region: region.to_string(), ..apply_policies(view, tenant, sample, at) };
+        if let Some(doubt) = doubt {
+            result.attempts_doubt = doubt.as_str().into();
+            if tenant.options.policies.attempts.mode == PolicyMode::Enforce
+                && result.verdict == Verdict::Clear.to_string()
+            {
+                result.verdict = Verdict::Unknown(Cause::AttemptLimit).to_string();
+            }
+        }
         match groups.iter_mut().find(|(other, _)| *other == result) {
             Some((_, areas)) => areas.push(area.to_string()),
             None => groups.push((result, vec![area.to_string()])),
@@ -48,6 +61,27 @@ fn evaluate_sample(view: &View, tenant: &Tenant, area: Area, now: CheckTime) -> 
         .min_by_key(|(_, evaluation)| evaluation.verdict == Verdict::Listed)
 }
 
+/// Why the attempts to a number that has a limit cannot be counted, if they cannot.
+fn attempts_doubt(
+    catalog: &Catalog,
+    view: &View,
+    tenant: &Tenant,
+    number: PhoneNumber,
+    now: CheckTime,
+) -> Option<AttemptDenial> {
+    let options = Some(&tenant.options).filter(|options| options.policies.attempts.mode != PolicyMode::Off)?;
+    let tags = CallTags::new(options, ["", ""], options.resolve_profile(CallProfile::default(), None));
+    let rules = Rulebook::for_tenant(view, tenant.id).attempt_rules(now.today).into_iter();
+    let limits =
+        rules.filter(|rule| rule.covers(number, StateSet::default())).filter_map(|rule| rule.limit(options, tags));
+    let window_ms = limits.map(|limit| limit.window_ms).max()?;
+    if !catalog.can_count_attempts(now.ms) {
+        return Some(AttemptDenial::ClockUnconfirmed);
+    }
+    let lost_until_ms = catalog.attempts_lost_until_ms(None, options.policies.attempts.accepted_gap);
+    (now.ms < lost_until_ms + window_ms).then_some(AttemptDenial::CountsLost)
+}
+
 fn apply_policies(
     view: &View,
     tenant: &Tenant,
@@ -56,7 +90,7 @@ fn apply_policies(
 ) -> v1::AreaReadiness {
     let (rulebook, modes) = (Rulebook::for_tenant(view, tenant.id), &tenant.options.policies);
     let profile = tenant.options.resolve_profile(CallProfile::default(), None);
-    let location = Address::default().locate(LocationId::for_number(number));
+    let location = Address::default().locate(LocationId::for_number(number), rulebook.law);
     let hours = evaluate_hours(rulebook, modes.hours, &location, profile, at);
     let facts = (LineType::Wireless, evaluation.consent, evaluation.consent_place);
     let consent =

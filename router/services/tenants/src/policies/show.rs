@@ -5,7 +5,7 @@ use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::catalog::tenant::{DEFAULT_TENANT_ID, Tenant};
 use dnc_core::catalog::view::{View, ViewRegistry};
 use dnc_core::number::PhoneNumber;
-use dnc_core::policy::{Address, CallProfile, HoursRule, LAW, LocationId, PolicyMode, Provision, RuleSource, Rulebook};
+use dnc_core::policy::{Address, CallProfile, HoursRule, Law, LocationId, PolicyMode, Provision, RuleSource, Rulebook};
 use dnc_core::registry::RegistryKind;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proto::v1;
@@ -31,9 +31,9 @@ pub fn hours(
     let campaign = Some(request.campaign.as_str()).filter(|name| !name.is_empty());
     let profile =
         tenant.options.resolve_profile(CallProfile::parse("", &request.purpose, &request.technology)?, campaign);
-    let location =
-        Address::parse(&request.state, &request.zip, &request.time_zone)?.locate(LocationId::for_number(number));
     let rulebook = Rulebook::for_tenant(view, tenant.id);
+    let location = Address::parse(&request.state, &request.zip, &request.time_zone)?
+        .locate(LocationId::for_number(number), rulebook.law);
     let hours = dnc_read::policy::evaluate_hours(rulebook, tenant.options.policies.hours, &location, profile, at);
     Ok(v1::CallingHours { window: rulebook.weekly_window(&location, profile, at), ..hours })
 }
@@ -49,8 +49,8 @@ pub fn policies(view: &View, tenant: &Tenant, today: Date) -> v1::Policies {
     let holiday = |(jurisdiction, date, holiday): (_, Date, &dnc_core::policy::Holiday)| v1::Holiday {
         place: String::from(jurisdiction),
         date: date.to_string(),
-        name: holiday.name.into(),
-        citation: holiday.citation.into(),
+        name: holiday.name.clone(),
+        citation: holiday.citation.clone(),
     };
     let notes = notes(view, tenant, today);
     let mut response = v1::Policies {
@@ -58,7 +58,8 @@ pub fn policies(view: &View, tenant: &Tenant, today: Date) -> v1::Policies {
         consent: settings.consent.as_str().into(),
         state_rules: settings.state_rules.as_str().into(),
         attempts: settings.attempts.mode.as_str().into(),
-        state_laws: state_laws(),
+        enforce_recorded_voice: settings.enforces_recorded_voice,
+        state_laws: state_laws(rulebook.law),
         state_waivers: Vec::from_iter(
             settings
                 .waived_states
@@ -116,22 +117,34 @@ pub fn policies(view: &View, tenant: &Tenant, today: Date) -> v1::Policies {
     response
 }
 
-fn state_laws() -> Vec<v1::StateLaw> {
-    let lists = LAW.lists.iter().map(|(row, list)| {
-        (row, "list", format!("has its own DNC list, which is current for {} days", list.max_age_days))
+fn state_laws(law: &Law) -> Vec<v1::StateLaw> {
+    let lists = law.lists.iter().map(|(row, list)| {
+        let grace = (list.grace_days > 0).then(|| format!(", or until {} days after its quarter", list.grace_days));
+        let rule = format!(
+            "has its own DNC list, which is current for {} days{}; a purchase overrides it for {} months, and an inquiry for {}",
+            list.max_age_days,
+            grace.unwrap_or_default(),
+            list.exemption_months.purchase,
+            list.exemption_months.inquiry
+        );
+        (row, "list", rule)
     });
-    let periods = LAW.relationships.iter().map(|(row, periods)| (row, "relationship", periods.to_string()));
+    let periods = law.relationships.iter().map(|(row, periods)| (row, "relationship", periods.to_string()));
     let presumptions =
-        LAW.presumptions.iter().map(|row| (row, "presumption", "its area codes count as residents".into()));
-    let law = |(row, kind, rule): (&Provision, &str, String)| v1::StateLaw {
+        law.presumptions.iter().map(|row| (row, "presumption", "its area codes count as residents".into()));
+    let opt_outs = law
+        .opt_out_years
+        .iter()
+        .map(|(row, years)| (row, "opt_out", format!("an opt-out lasts at least {years} years")));
+    let to_proto = |(row, kind, rule): (&Provision, &str, String)| v1::StateLaw {
         place: row.jurisdiction.into(),
         kind: kind.into(),
         rule,
         effective: or_empty(row.effective),
         confidence: row.confidence.as_str().into(),
-        citation: row.citation.into(),
+        citation: row.citation.clone(),
     };
-    let mut laws = Vec::from_iter(lists.chain(periods).chain(presumptions).map(law));
+    let mut laws: Vec<_> = lists.chain(periods).chain(presumptions).chain(opt_outs).map(to_proto).collect();
     laws.sort_by(|one, other| one.place.cmp(&other.place));
     laws
 }
@@ -147,7 +160,9 @@ fn notes(view: &View, tenant: &Tenant, today: Date) -> Vec<Diagnostic> {
         );
     }
     let global = view.tenant(DEFAULT_TENANT_ID).into_iter().flat_map(|tenant| &tenant.options.global_rules.hours);
-    for (rule, built_in) in global.filter_map(|rule| Some((rule, super::matching_built_in(rule, today)?))) {
+    for (rule, built_in) in
+        global.filter_map(|rule| Some((rule, super::matching_built_in(view.tenants.law(), rule, today)?)))
+    {
         let windows = |hours_rule: &HoursRule| {
             [
                 hours_rule.weekdays,
@@ -196,10 +211,9 @@ fn notes(view: &View, tenant: &Tenant, today: Date) -> Vec<Diagnostic> {
     };
     let lacks = |kind: &RegistryKind| {
         let RegistryKind::LineType(file) = *kind else { return false };
-        !view
-            .registries
-            .iter()
-            .any(|registry| registry.kind == *kind && is_current(registry, file.max_age_days(registry.max_age_days)))
+        !view.registries.iter().any(|registry| {
+            registry.kind == *kind && is_current(registry, file.max_age_days(registry.age_limit.max_age_days))
+        })
     };
     let missing: Vec<_> = RegistryKind::ALL.into_iter().filter(lacks).map(RegistryKind::as_str).collect();
     if !missing.is_empty() {

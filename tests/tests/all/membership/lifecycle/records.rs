@@ -56,6 +56,7 @@ pub async fn add_exemptions(client: &Client, number: &str) -> Result<()> {
             recorded_by,
             import_id: String::new(),
             dry_run: false,
+            add_opt_outs: false,
         })
         .await?;
     for basis in ["consent", "purchase"] {
@@ -181,6 +182,7 @@ pub async fn set_policies(client: &Client) -> Result<()> {
         attempts: "enforce".into(),
         add_attempt_rules: vec![attempts],
         accept_attempt_gap: false,
+        enforce_recorded_voice: Some(true),
         defaults: defaults.into(),
         add_hours_rules: vec![hours],
         add_consent_rules: vec![consent],
@@ -246,6 +248,7 @@ pub async fn add_registries(client: &Client) -> Result<()> {
             jurisdiction: text("US-TX"),
             enabled: Some(true),
             max_age_days: Some(45),
+            grace_days: (name != "own").then_some(12),
             keep_versions: Some(5),
             shrink: Some(v1::Percent { limit: Some(7) }),
             growth: Some(v1::Percent { limit: Some(70) }),

@@ -22,6 +22,7 @@ pub fn to_result(
     let UploadTally {
         acknowledged: applied,
         rejected,
+        repeated,
         superseded,
         removed,
         exemptions_ended,
@@ -38,6 +39,7 @@ pub fn to_result(
         diagnostics,
         applied,
         rejected,
+        repeated,
         superseded,
         removed,
         exemptions_ended: exemptions_ended + tally.consents_ended,

@@ -30,7 +30,15 @@ async fn a_failure_of_a_later_batch_reports_how_much_was_applied() {
 
 #[tokio::test(start_paused = true)]
 async fn a_failed_retry_counts_what_the_earlier_attempt_wrote() {
-    let item = |outcome| BulkItemResult { outcome, id: None, number: None, removed: 0, kept: 0, exemptions_ended: 0 };
+    let item = |outcome| BulkItemResult {
+        outcome,
+        id: None,
+        number: None,
+        removed: 0,
+        kept: 0,
+        exemptions_ended: 0,
+        is_repeat: false,
+    };
     let items = vec![item(BulkItemOutcome::Acknowledged), item(BulkItemOutcome::Unknown)];
     let first = RefCell::new(Some(BulkWriteResult { request_id: RequestId(1), items, notes: Default::default() }));
     let error = with_retries(|| ready(first.take().ok_or_else(not_applied))).await.unwrap_err();

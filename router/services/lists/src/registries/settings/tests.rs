@@ -68,7 +68,7 @@ fn url_adds_default_schedule_and_clearing_it_removes_it() {
 fn covers_and_file_names_can_be_set_and_cleared() {
     let patch =
         |covers: &str| Patch { covers: Some(covers.into()), file_names: Some("tx_{date}".into()), ..Patch::default() };
-    let texas = Settings::defaults_for(RegistryKind::State, "TX");
+    let texas = Settings::defaults_for(RegistryKind::State, "TX", &dnc_core::policy::LAW);
     for all in ["all", "tx", "US-TX,214"] {
         let changed = apply(&texas, &patch(all)).expect("valid settings");
         assert_eq!(changed.reading.covers, Some(AreaSet::All), "{all}");

@@ -67,6 +67,7 @@ fn suppression_result(item: BulkItemResult) -> v1::SuppressionResult {
         removed: item.removed,
         kept: item.kept,
         exemptions_ended: item.exemptions_ended,
+        repeated: item.is_repeat,
     }
 }
 

@@ -64,6 +64,10 @@ struct ItemOutcome {
     /// How many of the number's exemptions this opt-out ended.
     #[serde(skip_serializing_if = "dnc_proto::json::is_nothing")]
     exemptions_ended: u64,
+    /// Whether this row of an import added nothing, because the opt-out `suppression_id` already covers it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[schema(required = false)]
+    repeated: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<String>,
     /// The same as `error`, with a code and parameters.
@@ -129,6 +133,7 @@ fn item_outcome(position: usize, item: &BulkItemResult, outcome: &'static str, k
         removed: (kind == BulkKind::Removals && item.outcome == BulkItemOutcome::Acknowledged).then_some(item.removed),
         kept: item.kept,
         exemptions_ended: item.exemptions_ended,
+        repeated: item.is_repeat,
         error: diagnostic.as_ref().map(ToString::to_string),
         diagnostic,
     }
