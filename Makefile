@@ -115,8 +115,9 @@ test-client-mocks: clients ## test both client packages against mock routers, on
 test-hours: $(BUILD_TESTED) ## compare the calling hours of 100,000 queries with an independent model
 	DNC=$(TESTED) "$$(tools/python.sh tests/hours/requirements.txt)" -m pytest -q -p no:cacheprovider tests/hours
 
-test-year: $(BUILD_TESTED) ## run a call center's routine on dnc server for two simulated weeks, against a model; use PROFILE=release
-	DNC=$(TESTED) "$$(tools/python.sh tests/hours/requirements.txt)" -m pytest -q -s -p no:cacheprovider tests/year
+test-year: DAYS = 365
+test-year: $(BUILD_TESTED) ## run a call center's routine on dnc server for a simulated year, against a model; use PROFILE=release. Option: DAYS=14
+	DNC=$(TESTED) DAYS=$(DAYS) "$$(tools/python.sh tests/hours/requirements.txt)" -m pytest -q -s -p no:cacheprovider tests/year
 
 test-integrations: $(BUILD_TESTED) ## run the configurations of docs/integrations with Asterisk, Kamailio, nginx and Redis clients; needs Node.js 20
 	@tools/setup.sh --integrations

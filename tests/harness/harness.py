@@ -120,6 +120,9 @@ class Processes:
         """Whether the process was started, and not killed since."""
         return name in self._processes
 
+    def pid(self, name: str) -> int:
+        return self._processes[name].pid
+
     def cpu_clock(self, name: str) -> int:
         """The ID of the clock that measures a process's CPU time, as Linux's clock_getcpuclockid computes it."""
         return ~self._processes[name].pid << 3 | 2

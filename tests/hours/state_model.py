@@ -157,12 +157,14 @@ def has_consent(consumer: Consumer, call: Call, today: date) -> bool:
 def evaluate(consumer: Consumer, call: Call, today: date, loaded: set[str], waived: set[str]) -> Outcome:
     """`loaded` and `waived` are the states whose lists the tenant has imported and waived."""
     consent = has_consent(consumer, call, today)
-    needs_relationship = consumer.listed and consent_level(consumer, "marketing") < WRITTEN
+    # A state's list covers only unsolicited calls, as in Fla. Stat. 501.059(1)(k)1 and (4), so written consent needs none.
+    needs_lists = consent_level(consumer, "marketing") < WRITTEN
+    needs_relationship = consumer.listed and needs_lists
     if needs_relationship and not has_relationship(consumer, "US", today):
         return Outcome("LISTED", consent, None, [])
     findings = []
     for state in {consumer.state, call.state or consumer.state}:
-        if state in LIST_STATES - loaded:
+        if needs_lists and state in LIST_STATES - loaded:
             findings.append((f"US-{state}", WAIVED if state in waived else NOT_CHECKED))
         if needs_relationship and not has_relationship(consumer, state, today):
             findings.append((f"US-{state}", NOT_RECOGNIZED))

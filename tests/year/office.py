@@ -17,7 +17,10 @@ from people import BOUGHT_LISTS, Person, Population
 from server import Server, send
 
 TEXT_SECRET = "carrier:made-up-password"
-DISPOSITIONS = ("No Answer", "Busy", "Voicemail", "Not Interested", "Callback", "Sale")
+DISPOSITIONS = ("No Answer", "Busy", "Voicemail", "Not Interested", "Callback", "Sale", "Not Homeowner")
+REQUESTS = ("Do Not Call", "RMV")
+# The answers for the dialer's own codes, which the office gives with its first call log.
+OWN_DISPOSITIONS = ("--disposition=Not Homeowner=other", "--disposition=RMV=do_not_call")
 CALL_COLUMNS = ("phone_number", "called_at", "call_id", "agent", "state", "disposition")
 # Right after the clock skips, the backup and the archive are hours behind. If they stay behind, they are findings at the end of the day.
 ALERTS_FROM_SKIPS = ("The continuous backup is", "Audit records are not being archived: the last records")
@@ -26,6 +29,11 @@ ALERTS_FROM_SKIPS = ("The continuous backup is", "Audit records are not being ar
 def first_words(message: str) -> str:
     """Identifies a kind of message, because the command line and alerts print no codes."""
     return " ".join(re.findall("[A-Za-z][A-Za-z'-]*", message)[:4])
+
+
+def is_reminder(problem: str, today: date) -> bool:
+    """Whether an alert asks for a state's list on the day that a new one is published."""
+    return today.month % 3 == 1 and today.day <= 2 and "expires soon" in problem
 
 
 class Office:
@@ -38,6 +46,7 @@ class Office:
         self._directory = server.processes.directory
         self._dialer_key = ""
         self._unreported_calls: list[Sequence[str]] = []
+        self._call_log_flags: Sequence[str] = OWN_DISPOSITIONS
         self.gate_requests = 0
         self.calls = 0
         # The examples of each kind of fault.
@@ -117,19 +126,23 @@ class Office:
         for _ in range(3):
             self.population.add_lead().consented_on = yesterday
         self.population.add_lead().purchased_on = yesterday
-        self._record_request(self.population.sample(1)[0], "crm", yesterday)
+        [person] = self.population.sample(1)
+        self._record_request(person, "customer file" if person.purchased_on else "crm", yesterday)
 
     def import_crm_exports(self, *flags: str) -> None:
         """The CRM exports whole tables. It leaves the people who opted out in it out of the other two."""
         people = self.population.people.values()
         requests = [(person.phone, person.requested_on) for person in people if person.request == "crm"]
         self.run("suppress", "bulk-add", self.write("opt-outs.csv", ["Phone", "Opt-Out Date"], requests), "--reason=CRM", "--added-by=crm")
-        customers = [(person.phone, person.purchased_on) for person in people if person.purchased_on and person.request != "crm"]
-        consents = [(person.phone, person.consented_on) for person in people if person.consented_on and person.request != "crm"]
-        for source, column, rows in ("customers", "Purchase Date", customers), ("consents", "Consent Date", consents):
-            self.run("exempt", "import", self.write(f"{source}.csv", ["Phone", column], rows), f"--source={source}", "--granted-by=crm", *flags)
+        others = [person for person in people if person.request != "crm"]
+        customers = ((it.phone, it.purchased_on, "Yes" if it.request == "customer file" else "No") for it in others if it.purchased_on)
+        self.write("customers.csv", ["Phone", "Purchase Date", "Do Not Call"], customers)
+        self.write("consents.csv", ["Phone", "Consent Date"], ((it.phone, it.consented_on) for it in others if it.consented_on))
+        for source in "customers", "consents":
+            self.run("exempt", "import", f"{source}.csv", f"--source={source}", "--granted-by=crm", *flags)
 
-    def scrub(self, leads: list[Person]) -> None:
+    def scrub(self, leads: list[Person]) -> list[Person]:
+        """Returns the clean leads."""
         file = self.write("leads.csv", ["Phone", "State"], ((lead.phone, lead.state) for lead in leads))
         # The exit code is 1 if the policies block a row, which is routine.
         assert self.server.processes.run("scrub", file, "--out=scrubbed", "--overwrite", code=None).returncode in (0, 1)
@@ -137,6 +150,7 @@ class Office:
             reasons = {row["Phone"]: row["dnc_reason"] for row in csv.DictReader(blocked)}
         for lead in leads:
             self._compare(lead, lead.obstacle(self.clock.now(), is_scrub=True), reasons.get(lead.phone))
+        return [lead for lead in leads if lead.phone not in reasons]
 
     def call(self, leads: list[Person]) -> None:
         """Asks the gate about every lead, lawful or not, so that faults in both directions show."""
@@ -162,7 +176,7 @@ class Office:
 
     def _dial(self, lead: Person, call_id: str) -> None:
         self.calls += 1
-        disposition = "Do Not Call" if self._random.random() < 0.01 else self._random.choice(DISPOSITIONS)
+        disposition = self._random.choice(REQUESTS if self._random.random() < 0.01 else DISPOSITIONS)
         self._unreported_calls.append((lead.phone, self._timestamp(), call_id, f"agent-{self.calls % 5}", lead.state, disposition))
 
     def receive_stop_text(self) -> None:
@@ -176,19 +190,32 @@ class Office:
         """dnc must honor the requests in a log from when it has read them."""
         calls, self._unreported_calls = self._unreported_calls, []
         if calls:
-            self.run("calls", "import", self.write(f"calls-{self.gate_requests}.csv", CALL_COLUMNS, calls))
+            self.run("calls", "import", self.write(f"calls-{self.gate_requests}.csv", CALL_COLUMNS, calls), *self._call_log_flags)
+            self._call_log_flags = ()
         for phone, called_at, *_, disposition in calls:
-            if disposition == "Do Not Call":
+            if disposition in REQUESTS:
                 self._record_request(self.population.people[phone], "disposition", datetime.fromisoformat(called_at).date())
 
     def import_reassigned_answers(self) -> None:
         self.server.processes.run("reassigned", "export", f"--out=queries-{self.today()}")
         queries = [line.split(",") for file in (self._directory / f"queries-{self.today()}").iterdir() for line in file.read_text().split()]
-        reassigned = self.population.people[self._random.choice(sorted(queries))[0]]
+        due = (self.population.people[phone] for phone, _ in sorted(queries))
+        reassigned = self._random.choice([person for person in due if person.on_federal_list and not person.request])
         reassigned.purchased_on = reassigned.consented_on = None
         answers = ((phone, day, "Yes" if phone == reassigned.phone else "No") for phone, day in queries)
         file = self.write("answers.csv", ["Phone Number", "Date of Consent", "Disconnected"], answers)
         self.run("reassigned", "import", file, f"--date={self.today()}", "--source=reseller")
+        # The former owner's automatic payment. dnc rightly asks who has the number now.
+        file = self.write("billing.csv", ["Phone", "Purchase Date"], [(reassigned.phone, self.today())])
+        assert "confirm-owner" in self.server.processes.run("exempt", "import", file, "--source=billing", "--granted-by=billing").stdout
+        self.scrub([reassigned])
+
+    def review_law_table(self) -> None:
+        """Counsel reads the table shortly before it is a year old, and finds nothing to change."""
+        table = self.server.api("GET", "/dnc/policies/law")
+        if self.today() - date.fromisoformat(table["reviewed_on"]) > timedelta(350):
+            (self._directory / "law.txt").write_text(table["text"].replace(f"reviewed | {table['reviewed_on']}", f"reviewed | {self.today()}"))
+            self.run("policy", "import", "law.txt")
 
     def import_wrong_file_and_undo(self) -> None:
         file = self.write("leads.csv", ["Phone"], ([lead.phone] for lead in self.population.sample(50)))
@@ -197,8 +224,11 @@ class Office:
         self.server.processes.run("imports", "undo", import_id, "--reason=wrong file", "--undone-by=manager")
 
     def read_report(self, start: date, end: date) -> None:
-        [report] = self.server.processes.admin("report", f"--start-date={start}", f"--end-date={end}")
-        audit = report["audit"]
+        done = self.server.processes.run("report", f"--start-date={start}", f"--end-date={end}", "--output=json", code=None)
+        if done.returncode:
+            self.fault("report: fails", done.stderr)
+            return
+        audit = json.loads(done.stdout)["audit"]
         for kind, count in audit["violations_by_kind"].items():
             self.fault(f"report: violation {kind}", f"{count} calls")
         for cause, count in audit["undetermined_by_cause"].items():
@@ -209,12 +239,12 @@ class Office:
 
     def look_at_overview(self, is_after_outage: bool) -> None:
         """Records the findings and alerts. A crash or a restore rightly causes alerts, and a gap in the audit log."""
-        for finding in self.server.api("GET", "/dnc/findings")["findings"]:
+        for finding in self.server.findings():
             if finding["severity"] != "info" and not (is_after_outage and finding["code"] == "audit_records_missing"):
                 self.fault(f"finding {finding['code']}", finding["message"])
         while self._outside.alerts:
             for problem in re.findall("^(?:- )?(?:New|Worse): (.*)", json.loads(self._outside.alerts.pop(0))["text"], re.MULTILINE):
-                if not is_after_outage and not problem.startswith(ALERTS_FROM_SKIPS):
+                if not is_after_outage and not is_reminder(problem, self.today()) and not problem.startswith(ALERTS_FROM_SKIPS):
                     self.fault(f"alert: {first_words(problem)}", problem)
 
     def _record_request(self, person: Person, way: str, day: date) -> None:

@@ -13,7 +13,8 @@ from state_model import PURCHASE, Call, Consumer, Grant, Period
 
 STATES = {"201": "NJ", "212": "NY", "214": "TX", "303": "CO", "305": "FL", "314": "MO", "404": "GA", "415": "CA"}
 # The state lists that the office buys, and how long each exempts a customer. Missouri has a list too.
-BOUGHT_LISTS = {"TX": Period(months=12), "CO": Period(), "FL": Period()}
+# C.R.S. 6-1-903(7) has 18 months. Fla. Stat. 501.059(1)(k)3 has no limit, so the federal one applies.
+BOUGHT_LISTS = {"TX": Period(months=12), "CO": Period(months=18), "FL": Period(months=18)}
 # Fla. Stat. 501.616(6)(b). A reservation counts for a minute longer.
 FLORIDA_ATTEMPTS = 3
 FLORIDA_WINDOW = timedelta(hours=24, minutes=1)
@@ -26,7 +27,7 @@ class Person:
     on_state_list: bool = False
     purchased_on: date | None = None
     consented_on: date | None = None
-    # How the person asked not to be called: "crm", "text" or "disposition".
+    # How the person asked not to be called: "crm", "customer file", "text" or "disposition".
     request: str | None = None
     requested_on: date | None = None
     attempts: list[datetime] = field(default_factory=list)
@@ -61,11 +62,15 @@ class Person:
 
 
 class Population:
-    def __init__(self, random: Random, size: int, today: date) -> None:
+    def __init__(self, random: Random, size: int, cold_size: int, today: date) -> None:
         self._random = random
         self.people: dict[str, Person] = {}
         # The numbers on each area code's lists that belong to no one in the population.
         self._strangers = {area_code: [self._stranger(area_code) for _ in range(1_000)] for area_code in STATES}
+        self._state_strangers: dict[str, set[str]] = {state: set() for state in BOUGHT_LISTS}
+        # A bought list of people who have never dealt with the office.
+        self.cold_leads = [self._add_person() for _ in range(cold_size)]
+        self._leads: list[Person] = []
         for _ in range(size):
             person = self.add_lead()
             person.on_state_list = person.state in BOUGHT_LISTS and random.random() < 0.2
@@ -73,6 +78,10 @@ class Population:
             person.consented_on = self._past_day(today, 0.25)
 
     def add_lead(self) -> Person:
+        self._leads.append(self._add_person())
+        return self._leads[-1]
+
+    def _add_person(self) -> Person:
         area_code = self._random.choice(list(STATES))
         while (phone := self._number(area_code, self._random.randrange(5_000))) in self.people:
             pass
@@ -80,7 +89,7 @@ class Population:
         return self.people[phone]
 
     def sample(self, count: int) -> list[Person]:
-        return self._random.sample(list(self.people.values()), count)
+        return self._random.sample(self._leads, count)
 
     def register_strangers(self) -> None:
         """No list is the same as on the day before."""
@@ -92,7 +101,10 @@ class Population:
         return {code: list({*strangers, *(phone for phone in listed if phone[:3] == code)}) for code, strangers in self._strangers.items()}
 
     def state_list(self, state: str) -> list[str]:
-        strangers = (self._stranger(code) for code, places in hours.PLACES.items() if f"US-{state}" in places for _ in range(100))
+        """The next quarter's list, which has a few more strangers."""
+        strangers = self._state_strangers[state]
+        count = 2 if strangers else 100
+        strangers.update(self._stranger(code) for code, places in hours.PLACES.items() if f"US-{state}" in places for _ in range(count))
         return sorted({*strangers, *(person.phone for person in self.people.values() if person.on_state_list and person.state == state)})
 
     def _past_day(self, today: date, probability: float) -> date | None:

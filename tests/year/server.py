@@ -1,12 +1,14 @@
 """One `dnc server` with its default settings on the simulated clock, with its REST API and its command line."""
 
 import json
+import os
 import re
 import ssl
 import time
 from contextlib import closing
 from datetime import datetime, timedelta
 from http.client import HTTPSConnection
+from pathlib import Path
 from typing import Any, NamedTuple
 
 from clock import Clock
@@ -33,6 +35,13 @@ class Server:
         self._port = free_port()
         self.url = f"https://127.0.0.1:{self._port}"
         self.data = processes.directory / "data"
+        # The machine's clock is synchronized.
+        timedatectl = processes.directory / "bin/timedatectl"
+        timedatectl.parent.mkdir()
+        timedatectl.write_text("#!/bin/sh\necho yes\n")
+        timedatectl.chmod(0o755)
+        # The mocks are on loopback.
+        self._variables = clock.variables | {"PATH": f"{timedatectl.parent}:{os.environ['PATH']}", "DNC_EVENTS__PRIVATE_TARGETS": "127.0.0.0/8"}
         processes.cli_variables = clock.variables | {
             "DNC_ROUTER": f"https://{self._grpc}",
             "DNC_CA": str(self.data / "ca.crt"),
@@ -42,8 +51,7 @@ class Server:
     def start(self) -> None:
         starts = self.starts()
         arguments = "server", f"--data-dir={self.data}", f"--grpc-listen={self._grpc}", f"--http-listen=127.0.0.1:{self._port}"
-        # The mocks are on loopback.
-        self.processes.start("server", self._port, *arguments, DNC_EVENTS__PRIVATE_TARGETS="127.0.0.0/8", **self._clock.variables)
+        self.processes.start("server", self._port, *arguments, **self._variables)
         self.wait_for_start(starts)
 
     def starts(self) -> int:
@@ -92,6 +100,13 @@ class Server:
             return time.clock_gettime(cpu_clock) - before < MAX_IDLE_CPU_S
 
         wait_for("the server is idle", is_idle)
+
+    def findings(self) -> list[dict[str, str]]:
+        return list(self.api("GET", "/dnc/findings")["findings"])
+
+    def memory_bytes(self) -> int:
+        status = Path(f"/proc/{self.processes.pid('server')}/status").read_text()
+        return int(re.findall(r"RssAnon:\s*(\d+) kB", status)[0]) << 10
 
     def setup_token(self) -> str:
         return str(re.findall(r"/setup/(\w+)", self._log())[-1])

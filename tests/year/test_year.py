@@ -1,21 +1,24 @@
-"""Runs a law-abiding call center on `dnc server` for two simulated weeks, and compares every decision with a model."""
+"""Runs a law-abiding call center on `dnc server` for $DAYS simulated days, and compares every decision with a model."""
 
+import os
 import shutil
-from calendar import FRIDAY, MONDAY
+from calendar import FRIDAY, MONDAY, SUNDAY
 from contextlib import ExitStack
 from datetime import UTC, date, datetime, time, timedelta
+from pathlib import Path
 from random import Random
 from tempfile import TemporaryDirectory
 from zoneinfo import ZoneInfo
 
 from clock import Clock
+from growth import Growth
 from harness import Processes, wait_for
 from office import Office
 from outside import Outside
 from people import Population
 from server import Server
 
-DAYS = 14
+DAYS = int(os.environ["DAYS"])
 SEED = 1
 OFFICE_ZONE = ZoneInfo("America/Chicago")
 # The last shift is after 8 p.m. in Florida, and the first before 8 a.m. in California.
@@ -26,25 +29,20 @@ FIRST_DAY = date(2027, 3, 10)
 WRONG_FILE = date(2027, 3, 11)
 POWER_CUT = date(2027, 3, 15)
 RESTORE = date(2027, 3, 17)
-REASSIGNED_QUERY = date(2027, 3, 18)
 LONG_WEEKEND = {date(2027, 3, 19), date(2027, 3, 20), date(2027, 3, 21)}
+
+LAST_DAY = FIRST_DAY + timedelta(DAYS - 1)
+# After this day, each day has only one of the shifts.
+LAST_FULL_DAY = date(2027, 3, 23)
+REASSIGNED_QUERY_DAY = 18
+# Its 22 weekdays have a campaign to a bought list.
+BUSY_MONTH = date(2027, 4, 1)
+BUSY_CALLS = 200_000
+HAS_BUSY_MONTH = BUSY_MONTH + timedelta(45) <= LAST_DAY
+COLD_LEADS = 26_000 if HAS_BUSY_MONTH else 0
 
 # What dnc still gets wrong. The test fails on any other fault, and when one of these no longer occurs.
 KNOWN_FAULTS = [
-    # A false CLEAR: the disposition `Do Not Call` adds no opt-out.
-    "allowed despite request by disposition",
-    "report: undetermined by request_not_entered",
-    # After the long weekend, attempt limits wait for someone to confirm the clock.
-    "blocked in FL by attempt_limit",
-    # Routine exports warn every night.
-    "warning from exempt: purchases older than months",
-    "warning from suppress: exemptions that these opt-outs",
-    # The office can only call consenting leads in Missouri, and those should need no list.
-    "finding state_list_missing",
-    "alert: These states keep their",
-    # Each new customer is due for a query at once, although the office queries every month.
-    "finding reassigned_query_due",
-    "alert: Exemptions of tenant default",
     # The report cannot judge calls that are logged weekly, or after a restore.
     "report: undetermined by before_history",
     "report: undetermined by list_deleted",
@@ -81,12 +79,19 @@ def morning(office, day):
     office.server.skip_to(at(day, time(6)))
     if not office.server.processes.is_started("server"):
         office.server.start()
+        wait_for("NTP has confirmed the clock", lambda: all(it["code"] != "clock_blocks_calls" for it in office.server.findings()))
     office.wait_for_federal_lists()
     office.import_crm_exports("--replace")
     if day.weekday() == MONDAY:
         office.import_call_log()
-    if day == REASSIGNED_QUERY:
+    if day.day == 1 and day.month % 3 == 1:
+        office.import_state_lists()
+    if day.day == REASSIGNED_QUERY_DAY:
         office.import_reassigned_answers()
+    if day.weekday() == MONDAY and 1 < day.day <= 8:
+        last_month = day.replace(day=1) - timedelta(1)
+        office.read_report(max(last_month.replace(day=1), FIRST_DAY), last_month)
+        office.review_law_table()
     if day == WRONG_FILE:
         office.import_wrong_file_and_undo()
 
@@ -94,7 +99,12 @@ def morning(office, day):
 def shifts(office, day):
     leads = office.population.sample(80)
     office.scrub(leads)
-    for shift in SHIFTS:
+    is_busy = HAS_BUSY_MONTH and day.replace(day=1) == BUSY_MONTH
+    if is_busy:
+        cold_leads = office.scrub(office.population.cold_leads)
+        office.server.skip_to(at(day, time(13)))
+        office.call(cold_leads[: BUSY_CALLS // 22 + 1])
+    for shift in SHIFTS if day <= LAST_FULL_DAY else [SHIFTS[-1 if is_busy else day.toordinal() % len(SHIFTS)]]:
         office.server.skip_to(at(day, shift))
         # Some leads are tried twice in each shift, which exceeds Florida's limit.
         office.call(leads + leads[:30])
@@ -107,10 +117,12 @@ def test_lawful_calls_go_through_and_no_others(tmp_path):
         clock = Clock(tmp_path, at(FIRST_DAY - timedelta(1), time(15)))
         server = Server(Processes(tmp_path, stack), clock)
         outside = stack.enter_context(Outside())
-        office = Office(server, clock, outside, Population(random, 400, FIRST_DAY), random)
+        office = Office(server, clock, outside, Population(random, 400, COLD_LEADS, FIRST_DAY), random)
         server.start()
         # Memory is another file system, and so another disk.
-        recovery_file = office.set_up(stack.enter_context(TemporaryDirectory(dir="/dev/shm")))
+        backup_location = stack.enter_context(TemporaryDirectory(dir="/dev/shm"))
+        recovery_file = office.set_up(backup_location)
+        growth = Growth(server, Path(backup_location))
         for day in (FIRST_DAY + timedelta(offset) for offset in range(DAYS)):
             if day in LONG_WEEKEND:
                 continue
@@ -120,15 +132,18 @@ def test_lawful_calls_go_through_and_no_others(tmp_path):
             else:
                 server.skip_to(at(day, time(18)))
             office.look_at_overview(is_after_outage=day - timedelta(1) in (POWER_CUT, RESTORE))
+            if day.weekday() == SUNDAY:
+                print(day, f"{office.calls} calls", growth.measure(), flush=True)
             if day == POWER_CUT:
                 server.processes.kill("server")
             if day == RESTORE:
                 restore(office, recovery_file)
             if day + timedelta(1) in LONG_WEEKEND:
                 server.processes.stop("server")
-        office.read_report(FIRST_DAY, day)
+        office.read_report(max(day.replace(day=1), FIRST_DAY), day)
     print(f"{office.gate_requests} requests to the gate, {office.calls} calls")
     for kind, examples in office.faults.items():
         print(f"{len(examples)} x {'known' if kind in KNOWN_FAULTS else 'NEW'}: {kind}\n  {examples[0][:500]}")
-    assert office.calls > office.gate_requests / 4
+    assert office.calls > max(office.gate_requests / 4, BUSY_CALLS if HAS_BUSY_MONTH else 0)
     assert sorted(office.faults) == sorted(KNOWN_FAULTS)
+    assert growth.faults() == []

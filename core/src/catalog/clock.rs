@@ -168,6 +168,19 @@ mod tests {
     }
 
     #[test]
+    fn a_second_source_resumes_attempt_limits_until_the_next_jump_but_no_expiry() {
+        let mut catalog = Catalog { level: LEVEL_7, ..catalog_after(&[(NOW, false)]) };
+        assert!(!catalog.can_count_attempts(LATER));
+        catalog.apply(Change::AttestClock { now_ms: LATER, source: "ntp".into() });
+        for now_ms in (1..=5).map(|day| LATER + day * DAY_MS) {
+            assert!(catalog.can_count_attempts(now_ms) && catalog.needs_clock_report(now_ms));
+            catalog.apply(Change::ObserveClock { now_ms, confirm: false });
+            assert_eq!((catalog.trusted_ms(now_ms), catalog.may_delete_records(now_ms)), (NOW, false));
+        }
+        assert!(!catalog.can_count_attempts(LATER + 9 * DAY_MS));
+    }
+
+    #[test]
     fn a_wrong_confirmation_does_not_disable_the_protection() {
         let catalog = catalog_after(&[(NOW, false), (LATER, true), (NOW + DAY_MS, false)]);
         assert_eq!(catalog.clock_jump_from(LATER), Some(NOW + DAY_MS));

@@ -146,3 +146,45 @@ fn hours_allow_more(new: &HoursRule, old: &HoursRule) -> bool {
 fn consent_allows_more(new: &ConsentRule, old: &ConsentRule) -> bool {
     new.required < old.required || new.unless.is_some_and(|new| old.unless.is_none_or(|old| new < old))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::policy::LAW;
+
+    /// Whether replacing the first `old` in the built-in table may allow more calls, and whether the way back may.
+    fn loosens_each_way(old: &str, new: &str) -> [bool; 2] {
+        assert!(LAW.text().contains(old), "{old}");
+        let edited = Law::parse(&LAW.text().replacen(old, new, 1)).expect("valid");
+        [(&*LAW, &edited), (&edited, &*LAW)].map(|(from, to)| {
+            let changes = Rulebook::new(from, None, None).changes_to(to, jiff::civil::date(2027, 1, 5));
+            assert!(!changes.is_empty(), "{new}");
+            changes.iter().any(|change| change.loosens)
+        })
+    }
+
+    #[test]
+    fn each_kind_of_row_loosens_in_one_direction_only() {
+        let looser = [
+            ("list | | 92 | 30 | 18 | 0", "list | | 92 | 31 | 18 | 0"),
+            ("list | | 92 | 0 | 12 | 0", "list | | 92 | 0 | 12 | 3"),
+            ("federal | 12 months | federal", "federal | 370 days | federal"),
+            ("presumption | | secondary | Fla.", "# Fla."),
+            ("opt_out | | 10", "opt_out | | 9"),
+            ("sales | 9-21 | 9-21 | 12-21", "sales | 9-21 | 9-21 | 11-21"),
+            ("voice | any | wireless | express | |", "voice | any | wireless | express | purchase |"),
+            ("any | any | 3 | 24", "any | any | 4 | 24"),
+            ("any | any | 3 | 24", "any | any | 3 | 23"),
+            ("holiday | | 7-4", "# 7-4"),
+            ("[US-TX]\n", "[US-TX]\nhours | 2030-01-01 | sales | 8-21 | 9-21 | 12-21 | | unverified | a bill\n"),
+        ];
+        for (old, new) in looser {
+            assert_eq!(loosens_each_way(old, new), [true, false], "{new}");
+        }
+    }
+
+    #[test]
+    fn a_new_citation_loosens_nothing() {
+        assert_eq!(loosens_each_way("Fla. Stat. 501.616(6)(b)", "Fla. Stat. 501.616(7)"), [false, false]);
+    }
+}

@@ -255,6 +255,14 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_grace_period_runs_from_the_end_of_the_lists_quarter() {
+        let (limit, date) = (AgeLimit { max_age_days: 92, grace_days: 30 }, jiff::civil::date);
+        assert_eq!(limit.days_left(date(2026, 10, 1), date(2027, 1, 30)), 0);
+        assert_eq!(limit.days_left(date(2026, 12, 20), date(2027, 3, 22)), 0, "the maximum age is longer");
+        assert_eq!(AgeLimit { grace_days: 0, ..limit }.days_left(date(2026, 10, 1), date(2027, 1, 2)), -1);
+    }
+
+    #[test]
     fn guard_rejects_changes_above_its_limits() {
         let guard = ChangeLimits { shrink_percent: Some(20), growth_percent: Some(50) };
         assert!(!guard.rejects_drop(1_000, 200) && guard.rejects_drop(1_000, 201));

@@ -211,6 +211,12 @@ impl History {
         Ok(jobs.iter().filter_map(|job| Some((job.undo.as_ref()?.started_ms, job.id))).max().map(|(_, id)| id))
     }
 
+    /// When the latest complete import of answers about reassigned numbers started, unless it was undone.
+    pub async fn last_reassigned_import_ms(&self, tenant: TenantId) -> Result<Option<u64>, Error> {
+        let jobs = self.latest(tenant, JobKind::Reassigned).await?;
+        Ok(jobs.iter().filter(|job| job.finished_ms.is_some() && job.undo.is_none()).map(|job| job.started_ms).max())
+    }
+
     /// When a removal file was first applied in full, if it was.
     pub async fn first_removal_ms(&self, tenant: TenantId, sha256: &str) -> Result<Option<u64>, Error> {
         let jobs = if sha256.is_empty() { Vec::new() } else { self.latest(tenant, JobKind::Removals).await? };

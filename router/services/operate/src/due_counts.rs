@@ -27,9 +27,17 @@ pub struct DueCounts {
     latest: Arc<Mutex<BTreeMap<TenantId, LatestCount>>>,
 }
 
+/// A tenant's exemptions that are due for a query.
+#[derive(Clone, Copy, Debug)]
+pub struct DueCount {
+    pub count: u64,
+    /// When the tenant last imported a file of answers, in Unix milliseconds.
+    pub imported_ms: Option<u64>,
+}
+
 #[derive(Clone, Copy, Default)]
 struct LatestCount {
-    count: Option<u64>,
+    count: Option<DueCount>,
     is_running: bool,
     reuse_until: Option<Instant>,
 }
@@ -40,7 +48,7 @@ impl DueCounts {
     }
 
     /// The count of each tenant that has imported answers, or of only one. `None` if it is not known.
-    pub(crate) async fn get(&self, catalog: &Catalog, only: Option<TenantId>) -> Vec<(TenantId, Option<u64>)> {
+    pub(crate) async fn get(&self, catalog: &Catalog, only: Option<TenantId>) -> Vec<(TenantId, Option<DueCount>)> {
         let users =
             catalog.tenants.values().filter(|tenant| tenant.options.has_reassigned_answers).map(|tenant| tenant.id);
         let tenants = Vec::from_iter(users.filter(|id| only.is_none_or(|only| only == *id)));
@@ -57,7 +65,8 @@ impl DueCounts {
 
     async fn count(self, tenant: TenantId) {
         let (started, _slot) = (Instant::now(), self.slots.acquire().await);
-        let count = self.exemptions.count_due(tenant).await.ok();
+        let imported_ms = self.exemptions.history().last_reassigned_import_ms(tenant).await.ok().flatten();
+        let count = self.exemptions.count_due(tenant).await.ok().map(|count| DueCount { count, imported_ms });
         let reuse_until = (count.is_some() && started.elapsed() > SLOW_COUNT).then(|| Instant::now() + REUSE_TIME);
         self.latest.lock().insert(tenant, LatestCount { count, is_running: false, reuse_until });
     }

@@ -57,7 +57,7 @@ use tokio_util::sync::CancellationToken;
 
 pub use self::alerts::Alerts;
 pub use self::api::OperateApi;
-pub use self::due_counts::DueCounts;
+pub use self::due_counts::{DueCount, DueCounts};
 use self::forecast::{Forecast, NodeChanges, plan_moves};
 use self::snapshot::{ClusterSnapshot, ShardStatus};
 use self::zones::Zones;

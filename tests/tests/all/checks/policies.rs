@@ -252,3 +252,36 @@ async fn a_no_in_one_file_ends_consent_from_every_source() -> Result<()> {
     cli.check(&format!("{leaving} {staying}"), "clear")?;
     cli.dev.stop().await
 }
+
+#[tokio::test]
+async fn written_consent_needs_no_state_list() -> Result<()> {
+    let cli = DevCli::start().await?;
+    cli.run("policy set --hours off --state-rules enforce")?;
+    let grant = |basis: &str| {
+        cli.run(&format!("exempt grant {MOBILE} --since {} --granted-by web --basis {basis}", days_ago(3)))
+    };
+    for basis in ["purchase", "express_consent", "consent --brand Harbor"] {
+        grant(basis)?;
+        cli.expect_error(&format!("check {MOBILE} --state TX"), "state_rules")?;
+    }
+    cli.check(&format!("{MOBILE} --state TX --brand Harbor"), "clear")?;
+    cli.run(&format!("exempt revoke {MOBILE} --reason asked"))?;
+    cli.check(&format!("{MOBILE} --state TX --brand Harbor"), "unknown")?;
+    cli.dev.stop().await
+}
+
+#[tokio::test]
+async fn consent_can_be_enforced_only_for_requests_that_name_a_recorded_voice() -> Result<()> {
+    let cli = DevCli::start().await?;
+    cli.run("policy set --hours off")?;
+    cli.check(&format!("{MOBILE} --technology ai_voice"), "clear")?;
+    cli.run("policy set --enforce-recorded-voice true")?;
+    for technology in ["ai_voice", "prerecorded"] {
+        cli.expect_error(&format!("check {MOBILE} --technology {technology}"), "no_consent")?;
+    }
+    cli.check(MOBILE, "clear")?;
+    cli.check(&format!("{MOBILE} --technology autodialer"), "clear")?;
+    cli.run(&format!("exempt grant {MOBILE} --since {} --granted-by web --basis consent", days_ago(3)))?;
+    cli.check(&format!("{MOBILE} --technology ai_voice"), "clear")?;
+    cli.dev.stop().await
+}

@@ -6,4 +6,5 @@ pub mod erase;
 pub mod history;
 pub mod opt_outs;
 pub mod reassigned;
+pub mod repeats;
 pub mod uploads;

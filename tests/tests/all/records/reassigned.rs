@@ -95,3 +95,22 @@ async fn an_old_file_does_not_become_current_and_no_row_is_dropped_silently() ->
     }
     Ok(())
 }
+
+#[tokio::test]
+async fn after_a_yes_only_a_new_consent_or_a_confirmed_owner_exempts_the_number() -> Result<()> {
+    let (cli, [paying, consenting, ..], since) = (start().await?, NUMBERS, days_ago(90));
+    cli.write(
+        "answers.csv",
+        &format!("tn,dateProvided,disconnected\n{paying},{since},yes\n{consenting},{since},yes\n"),
+    )?;
+    cli.run(&format!("reassigned import answers.csv --date {}", days_ago(5)))?;
+    cli.write("billing.csv", &format!("Phone,Purchase Date\n{paying},{}\n", days_ago(1)))?;
+    let import = "exempt import billing.csv --source billing --granted-by billing";
+    cli.expect_output(import, "confirm-owner")?;
+    cli.check(paying, "listed")?;
+    cli.run(&grant(consenting, 1))?;
+    cli.check(consenting, "clear")?;
+    cli.run(&format!("reassigned confirm-owner {paying} --since {} --reason spoke~to~them", days_ago(2)))?;
+    cli.run(import)?;
+    cli.check(paying, "clear").map(drop)
+}

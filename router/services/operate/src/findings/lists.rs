@@ -13,13 +13,17 @@ use dnc_core::catalog::view::{ListAvailability, RegistryCoverage};
 use dnc_core::number::area::Area;
 use dnc_core::number::jurisdiction::Jurisdiction;
 use dnc_core::policy::{Law, PolicyMode};
-use dnc_core::registry::{Coverage, Registry, RegistryKind, SyncOutcome};
+use dnc_core::registry::{Coverage, Registry, RegistryKind, SourceFile, SyncOutcome};
 use dnc_diagnostic::reason;
 use dnc_lists::registries::gaps;
 use dnc_lists::sync::NOTICE_DAYS;
+use jiff::ToSpan;
+use jiff::civil::Date;
 
 use super::Severity::{Critical, Info, Warning};
 use super::{Finding, FindingInputs, format_days};
+
+const MIN_QUARTER_DAYS: u16 = 90;
 
 /// Returns the findings for the registries that `tenant` uses, or for all registries if it is `None`.
 pub fn all(inputs: &FindingInputs<'_>, tenant: Option<TenantId>) -> Vec<Finding> {
@@ -126,10 +130,27 @@ fn expiry_findings(
         let when =
             if days_left == 0 { "at the end of today (UTC)".into() } else { format!("in {}", format_days(days_left)) };
         let message = format!("the list in registry {name} expires {when}: {numbers} will be UNKNOWN");
+        let severity = if awaits_next_quarter(registry, &content.coverage, inputs.today) { Info } else { Warning };
         // Reference: The registry's list expires soon; load a newer one.
-        Finding::new(Warning, reason!("list_expiring", registry = name, days_left, areas), message, fix)
+        Finding::new(severity, reason!("list_expiring", registry = name, days_left, areas), message, fix)
     });
     [expired, expiring]
+}
+
+/// Whether a state's quarterly list is the current quarter's, so that there is no newer one to load yet.
+fn awaits_next_quarter(registry: &Registry, coverage: &Coverage, today: Date) -> bool {
+    let quarter = |day: Date| (day.year(), (day.month() + 2) / 3);
+    let limit = registry.settings.age_limit();
+    let lasts = |source: &SourceFile| {
+        let first_stale_day = today.saturating_add((limit.days_left(source.list_date, today) + 1).days());
+        quarter(source.list_date) == quarter(today) && quarter(first_stale_day) > quarter(today)
+    };
+    registry.kind == RegistryKind::State
+        && limit.max_age_days >= MIN_QUARTER_DAYS
+        && match coverage {
+            Coverage::Everywhere(source) => lasts(source),
+            Coverage::Areas(areas) => areas.values().all(lasts),
+        }
 }
 
 /// Checks do not use a list that is dated after today, which is what a clock that was set back leaves behind.
@@ -281,10 +302,11 @@ fn missing_states(law: &Law, registries: &[&Registry], tenants: &[&Tenant]) -> O
     let missing = BTreeSet::from_iter(law.lists.iter().map(|(row, _)| row.jurisdiction)).into_iter().filter(is_missing);
     let missing = Vec::from_iter(missing.map(|state| state.to_string().replace("US-", "")));
     let is_enforced = tenants.iter().all(|tenant| tenant.options.policies.state_rules == PolicyMode::Enforce);
-    let effect = if is_enforced { "are UNKNOWN" } else { "can be CLEAR" };
+    let effect = if is_enforced { "are UNKNOWN, unless they have written consent," } else { "can be CLEAR" };
     let first = missing.first()?;
     Some(Finding::new(
-        Warning,
+        // No call is at risk then, and few callers work in every state.
+        if is_enforced { Info } else { Warning },
         // Reference: Some states keep their own DNC list, and none is loaded for them.
         reason!("state_list_missing", states = missing),
         format!(

@@ -42,7 +42,7 @@ pub struct FindingInputs<'a> {
     /// The webhooks of all tenants, with their delivery state.
     pub webhooks: &'a [(TenantId, v1::Webhook)],
     /// For each tenant that imports answers about reassigned numbers, its exemptions without a current one.
-    pub due_exemptions: &'a [(TenantId, Option<u64>)],
+    pub due_exemptions: &'a [(TenantId, Option<crate::DueCount>)],
     pub setup: Setup,
     /// The cluster's date.
     pub today: Date,

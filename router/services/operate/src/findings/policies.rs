@@ -5,14 +5,16 @@ use std::collections::BTreeSet;
 use dnc_core::base::ids::TenantId;
 use dnc_core::catalog::tenant::{DEFAULT_TENANT_ID, Tenant};
 use dnc_core::catalog::view::View;
+use dnc_core::optouts::reassigned::next_refresh;
 use dnc_core::policy::{LAW, PolicyMode, Rulebook};
 use dnc_core::registry::{Registry, RegistryKind};
 use dnc_diagnostic::reason;
 use jiff::ToSpan;
 
-use super::Severity::{Critical, Warning};
+use super::Severity::{Critical, Info, Warning};
 use super::lists::load_command;
 use super::{Finding, FindingInputs, format_days};
+use crate::DueCount;
 
 /// Reports a law table that is older than the built-in one, or than a year.
 pub fn outdated_law(inputs: &FindingInputs<'_>) -> Option<Finding> {
@@ -148,8 +150,16 @@ pub fn unconfirmed_clock(inputs: &FindingInputs<'_>, tenant_filter: Option<Tenan
     tenants.filter_map(|tenant| finding(tenant)).collect()
 }
 
+/// The days that a tenant has for its monthly query, once the Reassigned Numbers Database has new data.
+const QUERY_DAYS: i8 = 7;
+
 pub fn due_exemptions(inputs: &FindingInputs<'_>) -> Vec<Finding> {
-    let finding = |&(tenant, count): &(TenantId, Option<u64>)| {
+    let finding = |&(tenant, due): &(TenantId, Option<DueCount>)| {
+        let count = due.map(|due| due.count);
+        // New customers become due every day, and everyone does when the database has new data.
+        let is_on_schedule = due
+            .and_then(|due| due.imported_ms)
+            .is_some_and(|ms| inputs.today < next_refresh(dnc_clock::utc_date(ms)).saturating_add(QUERY_DAYS.days()));
         let name = &inputs.catalog.tenants.get(&tenant).filter(|_| count != Some(0))?.name;
         let (reason, count) = match count {
             // Reference: Some exemptions have no current answer from the Reassigned Numbers Database; query it, and
@@ -162,7 +172,10 @@ pub fn due_exemptions(inputs: &FindingInputs<'_>) -> Vec<Finding> {
             "exemptions of tenant {name} without a current answer from the Reassigned Numbers Database: {count}"
         );
         let fix = format!("query the numbers, and import the answers: dnc reassigned export --out DIR --tenant {name}");
-        Some(Finding::new(Warning, reason, message, fix).with_subject(Some(tenant), name))
+        Some(
+            Finding::new(if is_on_schedule { Info } else { Warning }, reason, message, fix)
+                .with_subject(Some(tenant), name),
+        )
     };
     inputs.due_exemptions.iter().filter_map(finding).collect()
 }

@@ -76,6 +76,43 @@ fn list_warns_in_its_last_week_and_is_critical_once_expired() {
 }
 
 #[test]
+fn a_quarterly_list_warns_only_once_a_newer_one_can_exist() {
+    let (mut catalog, backup, date) = (catalog_with_list(), backup_with_lag(5_000), jiff::civil::date);
+    let registry = catalog.registries.get_mut(&RegistryId(1)).expect("federal");
+    (registry.kind, registry.settings.max_age_days) = (RegistryKind::State, 92);
+    let VersionState::Sealed(content) = &mut registry.versions.values_mut().next_back().expect("a version").state
+    else {
+        panic!("the version should be complete")
+    };
+    let source = SourceFile {
+        list_date: date(2027, 1, 1),
+        file: "x.txt".into(),
+        sha256: [0; 32],
+        numbers: 0,
+        last_change: None,
+    };
+    content.coverage = Coverage::Everywhere(source);
+    for (today, expected) in [(date(2027, 3, 31), "info list_expiring"), (date(2027, 4, 1), "warning list_expiring")] {
+        let codes = codes(&FindingInputs { today, ..inputs(&catalog, &backup) }, None, Role::Admin);
+        assert!(codes.iter().any(|code| code == expected), "{codes:?}");
+    }
+}
+
+#[test]
+fn due_exemptions_warn_only_when_the_monthly_query_is_a_week_late() {
+    let (catalog, backup, date) = (catalog_with_list(), backup_with_lag(5_000), jiff::civil::date);
+    let severity = |imported_ms, today| {
+        let due_exemptions = &[(DEFAULT_TENANT_ID, Some(crate::DueCount { count: 3, imported_ms }))];
+        let codes = codes(&FindingInputs { today, due_exemptions, ..inputs(&catalog, &backup) }, None, Role::Admin);
+        codes.iter().find_map(|code| code.strip_suffix(" reassigned_query_due")).expect("a finding").to_owned()
+    };
+    let january_18 = Some(17 * DAY_MS);
+    assert_eq!(severity(january_18, date(1970, 2, 22)), "info");
+    assert_eq!(severity(january_18, date(1970, 2, 23)), "warning");
+    assert_eq!(severity(None, date(1970, 1, 19)), "warning");
+}
+
+#[test]
 fn retiring_the_last_federal_registry_is_critical() {
     let (mut catalog, backup) = (catalog_with_list(), backup_with_lag(5_000));
     catalog.registries.get_mut(&RegistryId(1)).expect("federal").retired = true;

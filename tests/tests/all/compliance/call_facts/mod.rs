@@ -3,6 +3,7 @@
 
 mod corrections;
 mod requests;
+mod stop_requests;
 
 use anyhow::{Context, Result, ensure};
 use dnc_proto::v1;
