@@ -233,6 +233,7 @@ test(
     // Only the router of dnc dev has the archive.
     await tab.goto(`${cluster.url}/#/calls`);
     const now = new Date().toISOString().slice(0, -1);
+    await tab.getByLabel('Add no opt-outs').check();
     await drop(tab, 'cdr.csv', `to,time,notes\n2015550160,${now},upset\n2015550161,${now},DNC Plumbing\nanonymous,,\n`);
     await sees(tab, 'Choose it in “Time zone”');
     await choose(tab, 'Time zone', 'UTC');
@@ -282,6 +283,18 @@ test(
   },
   { failing: /400/ },
 );
+
+test("a dialer's own disposition is asked about once, and adds an opt-out", '#/rules', async (tab, cluster) => {
+  await tab.goto(`${cluster.url}/#/calls`);
+  await drop(tab, 'own.csv', `to,time,disposition\n2015550162,${new Date().toISOString()},RMV\n`);
+  await press(tab, 'Say what they mean');
+  await choose(tab.getByRole('dialog'), 'RMV', 'do_not_call');
+  await answer(tab, 'Save');
+  await sees(tab, 'would become opt-outs: 1');
+  await press(tab, 'Import');
+  await sees(tab, 'Imported 1 call');
+  assert.equal(await cluster.verdict('2015550162'), 'LISTED');
+});
 
 test(
   'an SMS provider is connected, and its doubtful replies are confirmed or dismissed',

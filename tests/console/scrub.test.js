@@ -84,13 +84,19 @@ test('selected columns are sent as 1-based positions, and do not carry over to t
   assert.equal((await scrub(tab)).has('column'), false);
 });
 
-test("the file's own do-not-call column is applied when asked", async (tab) => {
+test("the file's own do-not-call column is applied", async (tab) => {
   await choose(tab, 'phone,DNC\n2015550150,no\n2015550151,yes\n');
-  await sees(tab, 'To block those rows, select');
-  await tab.getByLabel("Apply the file's own do-not-call column").check();
   await scrub(tab);
   await rowOf(tab, 'Blocked rows by reason', 'Marked do-not-call in the file', '1').waitFor();
   assert.equal(await downloaded(tab, 'Download clean.csv'), 'phone,DNC\n2015550150,no\n');
+});
+
+test('an opt-in column is applied when asked', async (tab) => {
+  await choose(tab, 'phone,Opt In\n2015550150,yes\n2015550151,no\n');
+  await sees(tab, 'To block those rows, select');
+  await tab.getByLabel('Also apply opt-in, consent and status columns').check();
+  await scrub(tab);
+  assert.equal(await downloaded(tab, 'Download clean.csv'), 'phone,Opt In\n2015550150,yes\n');
 });
 
 test('a default country needs a new preview, and applies to the scrub', async (tab) => {

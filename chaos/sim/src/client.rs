@@ -144,6 +144,7 @@ impl WorkloadClient {
             removed_by: self.name.clone(),
             removed_ms: now_ms(),
             undo: Default::default(),
+            opted_in_ms: None,
         };
         let tenant = DEFAULT_TENANT_ID;
         let command = ShardCommand::Unsuppress {

@@ -171,7 +171,7 @@ impl CallDestination for RemoteDestination {
                             .iter_mut()
                             .flat_map(|call| [&mut call.channel, &mut call.purpose, &mut call.technology]);
                         values.filter(|value| *value == "other").for_each(String::clear);
-                        self.0.report_calls(v1::ReportCallsRequest { calls, ..Default::default() }).await
+                        self.0.report_calls(v1::ReportCallsRequest { calls }).await
                     }
                     sent => sent,
                 },

@@ -6,6 +6,8 @@
 //! For TLS, use `https://host:port` addresses and pass a CA file to [`Client::trusting`]. A client acts for one tenant:
 //! the default tenant, unless [`Client::for_tenant`] selects another.
 //!
+//! Releases add fields to the request messages, so build them with `..Default::default()`.
+//!
 //! # Retries
 //!
 //! Every RPC declares its retry class in its .proto file; `dnc/v1/options.proto` lists the time limits of each class.

@@ -58,6 +58,7 @@ declare namespace Api {
     'POST /api/v1/cluster/backups/confirm': RestoreConfirmed;
     'POST /api/v1/cluster/backups/take-over': TakenOver;
     'POST /api/v1/cluster/backups/verify': BackupResult;
+    'POST /api/v1/cluster/clock/confirm': ConfirmedClock;
     'POST /api/v1/cluster/server/recovery-file': RecoveryDownload;
     'POST /api/v1/dnc/calls/upload': UploadResult;
     'POST /api/v1/dnc/check/bulk': BulkAnswer;
@@ -329,6 +330,7 @@ declare namespace Api {
     consent_rules: Array<ConsentRule>;
     defaults: Array<CallDefaults>;
     diagnostics?: Array<Diagnostic>;
+    enforce_recorded_voice: boolean;
     holidays: Array<Holiday>;
     hours: string;
     hours_rules: Array<HoursRule>;
@@ -492,6 +494,10 @@ declare namespace Api {
     resumed_webhooks: number;
     revision: number;
   }
+  interface ConfirmedClock {
+    grace_until: string | null;
+    now: string;
+  }
   interface RecoveryDownload {
     content: string;
   }
@@ -508,6 +514,7 @@ declare namespace Api {
     rejected: number;
     rejects: string;
     removed: number;
+    repeated?: number;
     request_id: string;
     superseded: number;
     valid: number;
@@ -730,6 +737,7 @@ declare namespace Api {
     campaign?: string | null;
     enabled: boolean;
     exemption_months: ExemptionMonths;
+    grace_days: number;
     guard: Guard;
     jurisdiction: string;
     keep_versions: number;
@@ -1016,6 +1024,7 @@ declare namespace Api {
   }
   interface AreaReadiness {
     areas: Array<string>;
+    attempts_doubt?: string;
     hours: CallingHours;
     lacks_consent: boolean;
     lacks_state_list: boolean;
@@ -1234,6 +1243,7 @@ declare namespace Api {
     verdict?: string | null;
   }
   interface Removal {
+    opted_in_at?: string;
     reason?: string;
     removed_at?: string;
     removed_by?: string;
@@ -1249,6 +1259,7 @@ declare namespace Api {
     columns: Array<LayoutColumn>;
     default_country?: number;
     dial_prefix?: string;
+    dispositions?: Record<string, string>;
     filters?: Array<string>;
     header_row?: number;
     kind: string;

@@ -44,7 +44,7 @@ export function settings(reader) {
     // A saved layout has already decided every column.
     kind === 'leads' &&
       (applies || !(reader.isPlainList || reader.layoutName)) &&
-      checkbox("Also apply opt-in, consent and status columns", applies, () =>
+      checkbox('Also apply opt-in, consent and status columns', applies, () =>
         reader.set('apply_do_not_call', applies ? '' : 'true'),
       ),
   ].map((it) => it || '');

@@ -74,7 +74,7 @@ impl ComplianceService {
         self.report_call_log(
             actor,
             tenant,
-            v1::ReportCallLogRequest { calls: request.calls, no_opt_outs: request.no_opt_outs, ..Default::default() },
+            v1::ReportCallLogRequest { calls: request.calls, ..Default::default() },
             timeout,
         )
         .await

@@ -52,6 +52,8 @@ async fn import(text: String, time_zone: &str) -> Result<(v1::UploadResult, Vec<
         max_reject_bytes: 1 << 20,
         replaces: String::new(),
         reason: String::new(),
+        undo_opt_outs: false,
+        no_opt_outs: false,
     };
     let calls = Mutex::new(Vec::new());
     Ok((log.import(&calls).await?, calls.into_inner()))

@@ -192,6 +192,7 @@ impl World {
                 verified_ms: opted_out_ms,
                 details,
                 import,
+                repeats: None,
             };
             let registry = self.fixture.fake.snapshot().catalog.registry_named("internal").expect("created").id;
             self.write(ShardCommand::Suppress(Addition { number, registry, suppression })).await;

@@ -199,6 +199,7 @@ impl Simulation {
             removed_by: String::new(),
             removed_ms: self.now,
             undo: Default::default(),
+            opted_in_ms: None,
         }
     }
 
@@ -216,6 +217,7 @@ impl Simulation {
             verified_ms: now,
             details: Vec::new(),
             import: None,
+            repeats: None,
         };
         let addition = Addition { number: phone(person), registry: self.registry("internal"), suppression };
         self.write(ShardCommand::Suppress(addition)).await;

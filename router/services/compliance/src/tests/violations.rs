@@ -72,6 +72,7 @@ async fn store_opt_out(fixture: &AuditFixture, added_ms: u64, requested_ms: Opti
         verified_ms: added_ms,
         details: Vec::new(),
         import: None,
+        repeats: None,
     };
     let registry = catalog.registry_named("internal").expect("created").id;
     let shard = ShardId(number(ANN).block().shard(catalog.shard_map.shards()));

@@ -149,7 +149,7 @@ async fn requests_in_customer_files_and_dispositions_sent_by_api_count_until_the
     let send = async |called_at: String, disposition: &str| {
         let (phone_number, disposition) = ("3125559001".into(), disposition.into());
         let calls = vec![v1::MadeCall { phone_number, called_at, disposition, ..Default::default() }];
-        client.report_calls(v1::ReportCallsRequest { calls, no_opt_outs: false }).await
+        client.report_calls(v1::ReportCallsRequest { calls }).await
     };
     let is_honored = || Ok::<_, anyhow::Error>(states(&report(&cli)?)[2] == "met");
     cli.run("check 3125559001")?;
@@ -202,7 +202,7 @@ async fn an_undated_opt_out_file_a_wrong_number_and_an_automated_disposition_lea
         ..Default::default()
     });
     let client = dnc_client::Client::new([format!("http://{}", cli.dev.grpc_addr())])?;
-    client.report_calls(v1::ReportCallsRequest { calls: made.into(), no_opt_outs: false }).await?;
+    client.report_calls(v1::ReportCallsRequest { calls: made.into() }).await?;
     cli.write("asked.txt", "3125559003\n3125559004\n")?;
     let import = import_id(&cli.run("suppress bulk-add asked.txt --reason asked --added-by kim -o json")?)?;
     let causes = calls(&report(&cli)?, "first_undetermined", "reasons");

@@ -57,7 +57,7 @@ async fn only_a_later_opt_in_outranks_a_reported_request() -> Result<()> {
         disposition: "DNC".into(),
         ..Default::default()
     });
-    let request = v1::ReportCallsRequest { calls: calls.into(), ..Default::default() };
+    let request = v1::ReportCallsRequest { calls: calls.into() };
     assert_eq!(client.report_calls(request.clone()).await?.opt_outs, 2);
     cli.check(&format!("{ASKED} {OTHER}"), "listed")?;
     cli.run(&format!("suppress remove {ASKED} --reason cleanup"))?;
