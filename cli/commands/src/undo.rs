@@ -127,12 +127,16 @@ impl UndoOptOutArgs {
 }
 
 fn print_result(result: &UndoResult) -> Result<()> {
-    let is_empty =
-        result.opt_outs_undone + result.answers_undone + result.exemptions_undone + result.exemptions_restored == 0
-            && result
-                .diagnostics
-                .iter()
-                .all(|note| !matches!(&*note.code, "call_log_withdrawn" | "undo_takes_back_refusals"));
+    let is_empty = result.opt_outs_undone
+        + result.opt_outs_kept
+        + result.answers_undone
+        + result.exemptions_undone
+        + result.exemptions_restored
+        == 0
+        && result
+            .diagnostics
+            .iter()
+            .all(|note| !matches!(&*note.code, "call_log_withdrawn" | "undo_takes_back_refusals"));
     output::line(match (is_empty, result.dry_run) {
         (true, _) => "there is nothing that can be undone",
         (false, true) => "dry run: nothing was changed. The undo would have this effect:",
@@ -149,6 +153,6 @@ fn print_result(result: &UndoResult) -> Result<()> {
         ("exemptions that stay ended", result.exemptions_not_restored + result.exemptions_uncertain),
     ];
     output::fields(counts.into_iter().filter(|(_, count)| *count > 0).map(|(name, count)| (name, thousands(count))))?;
-    result.diagnostics.iter().for_each(output::note);
+    result.diagnostics.iter().map(crate::advice::render).for_each(output::note);
     Ok(())
 }

@@ -188,9 +188,11 @@ pub fn print_notes(notes: &[Diagnostic]) {
         match note.code.as_str() {
             "file_layout" => output::note(format_args!("read as: {note}")),
             // An ordinary nightly file has these.
-            "relationships_lapsed" | "exemptions_ended" | "consent_refused" | "do_not_call_entered" => {
-                output::note(note)
-            }
+            "relationships_lapsed"
+            | "exemptions_ended"
+            | "consent_refused"
+            | "do_not_call_entered"
+            | "rows_marked_do_not_call" => output::note(note),
             _ => output::warning(advice::render(note)),
         }
     }

@@ -40,7 +40,9 @@ impl Client {
         &self,
         mut request: v1::RemoveSuppressionRequest,
     ) -> Result<v1::RemoveSuppressionResponse, Error> {
-        if request.entry_ids.is_empty() && request.request_id.is_empty() && request.scope.is_empty() {
+        if request.entry_ids.is_empty()
+            && [&request.request_id, &request.scope, &request.opted_in_at].iter().all(|it| it.is_empty())
+        {
             let registry = if request.registry.is_empty() { "internal" } else { &request.registry };
             let search = v1::SearchSuppressionsRequest {
                 number: request.phone_number.clone(),

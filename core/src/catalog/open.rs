@@ -72,13 +72,14 @@ mod tests {
             level: u32,
         }
         let later = |level| codec::encode(&FutureCatalog { revision: "a1".into(), level });
+        const NEXT_LEVEL: u32 = MAX_FEATURE_LEVEL + 1;
         assert!(matches!(
-            open_catalog(&later(7)),
-            Err(OpenCatalogError::TooOld(ReleaseTooOldError { cluster_level: 7 }))
+            open_catalog(&later(NEXT_LEVEL)),
+            Err(OpenCatalogError::TooOld(ReleaseTooOldError { cluster_level: NEXT_LEVEL }))
         ));
         assert!(matches!(open_catalog(&later(MAX_FEATURE_LEVEL)), Err(OpenCatalogError::Unreadable(_))));
         assert!(matches!(open_catalog(&[9, 1, 2]), Err(OpenCatalogError::TooOld(_))), "an encoding of a later release");
-        let mut corrupt = codec::encode(&Catalog { level: 7, ..Catalog::default() });
+        let mut corrupt = codec::encode(&Catalog { level: NEXT_LEVEL, ..Catalog::default() });
         corrupt.truncate(corrupt.len() / 2);
         assert!(matches!(open_catalog(&corrupt), Err(OpenCatalogError::Unreadable(_))));
     }

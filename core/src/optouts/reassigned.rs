@@ -15,6 +15,10 @@ use crate::policy::RelationshipMonths;
 pub const DISCONNECTED_REASON: &str = "the number was disconnected, and may belong to another person";
 /// The RND has new data from this day of each month.
 const REFRESH_DAY: i8 = 16;
+/// An older query may have been about an earlier customer.
+const RECENT_QUERY_MONTHS: i8 = 18;
+/// A disconnected number is not reassigned sooner (47 CFR 52.15(f)).
+pub const AGING_DAYS: i8 = 45;
 /// More than 5 years of monthly answers.
 pub const MAX_ANSWERS: usize = 64;
 
@@ -129,9 +133,26 @@ impl AnswerLog {
             answer.kind == AnswerKind::NewOwner
                 && !answer.is_undone
                 && answer.answered_on >= known_on
-                && answer.since <= day
+                && (since < answer.since && answer.since <= day)
         };
         (!self.0.iter().any(confirms)).then_some(since)
+    }
+
+    /// Whether the tenant's own query showed a disconnection.
+    pub fn has_yes(&self) -> bool {
+        self.0.iter().any(|answer| answer.kind == AnswerKind::Yes && !answer.is_undone)
+    }
+
+    /// The date to ask about for a purchase. Automatic payments continue after a disconnection, and a query of the latest
+    /// one would miss it. So the date of the recent queries is asked again.
+    pub fn date_to_ask(&self, purchased_on: Date, today: Date) -> Date {
+        let recent = self.0.iter().filter(|answer| {
+            answer.kind == AnswerKind::No
+                && !answer.is_undone
+                && Some(answer.since) > self.disconnected_since()
+                && today <= answer.answered_on.saturating_add(RECENT_QUERY_MONTHS.months())
+        });
+        recent.map(|answer| answer.since).fold(purchased_on, Date::min)
     }
 
     /// Whether the newest data has been asked about an exemption of this date. A `no` also answers for later dates.

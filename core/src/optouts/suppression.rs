@@ -16,6 +16,8 @@ use crate::optouts::undo::UndoState;
 pub const MAX_TEXT_BYTES: usize = 1_024;
 /// The custom field with the earliest request date of a row that has several.
 pub const EARLIER_REQUEST_FIELD: &str = "earlier_requested_at";
+/// The custom field of an undated request with the time of the last import that would have had it, in RFC 3339 format.
+pub const PREVIOUS_IMPORT_FIELD: &str = "previous_import_at";
 
 /// The reason of a company's opt-out that blocks a number until a person has reviewed an SMS reply from it. This text
 /// is stored, so it must never change.

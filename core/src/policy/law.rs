@@ -88,6 +88,12 @@ pub struct Law {
     text: String,
 }
 
+impl ListDefaults {
+    /// For a state without a row.
+    pub const STRICTEST: Self =
+        Self { max_age_days: 31, grace_days: 0, exemption_months: RelationshipMonths { purchase: 0, inquiry: 0 } };
+}
+
 impl ProvisionKind {
     /// The fields between the effective date and the confidence.
     fn format(self) -> &'static str {

@@ -67,7 +67,11 @@ fn effective_dates(rulebook: Rulebook<'_>) -> Vec<Date> {
 fn loosens((old, new): (Rulebook<'_>, Rulebook<'_>), place: Jurisdiction, kind: ProvisionKind, day: Date) -> bool {
     let state = Some(place).filter(|place| !place.is_country());
     match kind {
-        ProvisionKind::List => loosens_row([&old.law.lists, &new.law.lists], place, day, list_allows_more),
+        ProvisionKind::List => match [old, new].map(|rulebook| Law::row_on(&rulebook.law.lists, place, day)) {
+            // Without a row, a state's registry has the strictest defaults.
+            [None, Some((_, new))] => list_allows_more(new, &ListDefaults::STRICTEST),
+            _ => loosens_row([&old.law.lists, &new.law.lists], place, day, list_allows_more),
+        },
         ProvisionKind::Relationship => {
             let allows_more = |new: &RelationshipPeriods, old: &RelationshipPeriods| lasts_longer(new, old, day);
             loosens_row([&old.law.relationships, &new.law.relationships], place, day, allows_more)
@@ -181,6 +185,13 @@ mod tests {
         for (old, new) in looser {
             assert_eq!(loosens_each_way(old, new), [true, false], "{new}");
         }
+    }
+
+    #[test]
+    fn a_new_state_list_loosens_if_its_defaults_do() {
+        let add =
+            |fields| loosens_each_way("[US-AZ]\n", &format!("[US-AZ]\nlist | | {fields} | unverified | a bill\n"));
+        assert_eq!([add("31 | 0 | 0 | 0"), add("31 | 0 | 24 | 0")], [[false, true], [true, true]]);
     }
 
     #[test]

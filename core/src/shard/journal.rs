@@ -60,6 +60,9 @@ pub enum JournalEvent {
         /// The fields that 16 CFR 310.5 requires and the entry lacks. Set from feature level 5.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         missing: Option<Vec<String>>,
+        /// For an undated request, when its source last showed that there was none. Set from feature level 7.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        previous_import_ms: Option<u64>,
     },
     /// An opt-out was removed.
     #[serde(rename = "Released")]

@@ -107,7 +107,11 @@ pub fn suppressed_event(registry: RegistryId, suppression: &Suppression, rules: 
         rules,
         [("consumer_name", details.consumer_name.as_str())].into_iter().chain(custom).chain(date),
     );
+    let previous_import = details.metadata.get(dnc_core::optouts::suppression::PREVIOUS_IMPORT_FIELD);
+    let previous_import =
+        previous_import.filter(|_| rules >= ApplyRules::Level7).and_then(|time| time.parse::<jiff::Timestamp>().ok());
     JournalEvent::Suppressed {
+        previous_import_ms: previous_import.and_then(|time| time.as_millisecond().try_into().ok()),
         registry,
         scope,
         origin,

@@ -7,6 +7,7 @@ use dnc_core::base::ids::TenantId;
 use dnc_core::codec;
 use dnc_core::number::PhoneNumber;
 use dnc_core::number::jurisdiction::Jurisdiction;
+use dnc_core::optouts::exemption::Basis;
 use dnc_core::optouts::reassigned::{AnswerLog, DueSearch};
 use dnc_core::shard::query::QueryResponse;
 
@@ -34,9 +35,11 @@ pub fn due_page(state: &Keyspace, search: &DueSearch) -> Result<QueryResponse, S
             && number.is_nanp()
             && !Jurisdiction::UNITED_STATES.excludes(number.area())
             && exemption.ebr_end_date(months).is_none_or(|end| today < end)
-            && !answers(state, tenant, number)?.is_current_for(exemption.since, today)
         {
-            due.push((number, exemption.since));
+            let log = answers(state, tenant, number)?;
+            let is_purchase = exemption.basis == Basis::Purchase;
+            let since = if is_purchase { log.date_to_ask(exemption.since, today) } else { exemption.since };
+            due.extend((!log.is_current_for(since, today)).then_some((number, since)));
         }
         Ok(ControlFlow::Continue(()))
     })?;

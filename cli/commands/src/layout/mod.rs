@@ -57,7 +57,7 @@ struct SaveArgs {
     /// For exemptions: the basis of the dates in a `since` column.
     #[arg(long, value_enum)]
     basis: Option<BasisArg>,
-    /// For leads: block the rows that the file's own do-not-call columns mark.
+    /// For leads: also block the rows that the file's opt-in, consent and status columns mark.
     #[arg(long)]
     apply_do_not_call: bool,
     #[command(flatten)]

@@ -42,7 +42,7 @@ pub struct ScrubArgs {
     /// Do not escape cells that a spreadsheet would run as formulas.
     #[arg(long)]
     verbatim: bool,
-    /// Also block the rows that the file's own do-not-call columns mark.
+    /// Also block the rows that the file's opt-in, consent and status columns mark. A do-not-call column always applies.
     #[arg(long)]
     apply_do_not_call: bool,
     #[command(flatten)]

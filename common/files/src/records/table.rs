@@ -19,6 +19,8 @@ use crate::rows::split::{Splitter, without_end};
 use crate::rows::{RowPosition, RowReader};
 use crate::{Encoding, Field, FileKind, Format, Layout, LeadPhone, LineError, ListFileError, Options, ReadAs, text_of};
 
+const MAX_REQUEST_LINES: usize = 20;
+
 pub(crate) struct Table {
     /// `None` if each line is one cell.
     pub header: Option<Header>,
@@ -42,6 +44,8 @@ pub(crate) struct Table {
     statuses: Vec<(usize, Option<bool>)>,
     /// By column, the first line and the count of the rows in which it objects to a call.
     objections: BTreeMap<usize, (u64, u64)>,
+    /// By column, the first lines of a call log on which it says not to call. A person may want to read those notes.
+    request_lines: BTreeMap<usize, Vec<u64>>,
     /// By column, the first line and the count of the filtered rows in which it objects.
     filtered_objections: BTreeMap<usize, (u64, u64)>,
     unclear_answers: u64,
@@ -111,6 +115,7 @@ impl Table {
             first_width: None,
             statuses: statuses.into_iter().map(|index| (index, None)).collect(),
             objections: BTreeMap::new(),
+            request_lines: BTreeMap::new(),
             filtered_objections: BTreeMap::new(),
             unclear_answers: 0,
             doubts: BTreeMap::new(),
@@ -227,6 +232,8 @@ impl Table {
         }
         if let Some(&column) = self.remarks.stop_columns.first() {
             self.objections.entry(column).or_insert((self.line, 0)).1 += 1;
+            let lines = self.request_lines.entry(column).or_default();
+            lines.extend((lines.len() < MAX_REQUEST_LINES).then_some(self.line));
         }
         if kind == FileKind::Calls && matches!(selection, Ok(Selection::Inbound | Selection::Filtered)) {
             self.skipped = Some(self.rules.skip_reason(&self.rows.splitter));
@@ -456,10 +463,9 @@ impl Table {
                 // Reference: Some rows get no exemption, because a column says not to call.
                 FileKind::Exemptions => reason!("rows_marked_do_not_call", column, count)
                     .message(format!("rows that get no exemption, because column {column:?} says not to call: {count}, from line {line}")),
-                // Reference: Some calls are marked as do-not-call, but a call log adds no opt-outs; enter them
-                // separately.
+                // Reference: A column of the call log has requests not to be called.
                 FileKind::Calls => reason!("calls_marked_do_not_call", column, count)
-                    .message(format!("calls whose {column:?} says not to call again: {count}, from line {line}; a call log adds no opt-outs")),
+                    .message(format!("calls whose {column:?} says not to call again: {count}, {}", describe_lines(self.request_lines.get(&index).map_or(&[line], Vec::as_slice), count))),
                 // Reference: Some rows count although their flag does not say so, because another column says not to
                 // call.
                 _ => reason!("flag_overruled", column, count).message(format!(
@@ -484,4 +490,10 @@ impl ReadAs {
             self.encoding = Encoding::Windows1252;
         }
     }
+}
+
+fn describe_lines(lines: &[u64], count: u64) -> String {
+    let (noun, more) =
+        (if count == 1 { "line" } else { "lines" }, if count > lines.len() as u64 { " and later" } else { "" });
+    format!("on {noun} {}{more}", Vec::from_iter(lines.iter().map(u64::to_string)).join(", "))
 }

@@ -255,7 +255,9 @@ fn leads_are_checked_by_phone_words_and_excluded_on_request() {
         &[],
         &[
             ("Phone (Source: Web),Mobile ID,VoIP,Company IDs,lead_code/~1,~2,~3,~4,~5", "", "0101+0102+0103"),
-            ("Phone,DNC/~1,yes/~2,/~3,maybe", "", "0101 0102 0103"),
+            ("Phone,DNC/~1,yes/~2,/~3,maybe", "", "removal_not_approved 0102 removal_not_approved"),
+            ("Phone,Don't Call/~1,TRUE/~2,FALSE", "", "removal_not_approved 0102"),
+            ("Phone,Opt In/~1,yes/~2,no", "", "0101 0102"),
             ("Phone,DNC/~1,yes/~2,/~3,maybe", "apply all", "removal_not_approved 0102 removal_not_approved"),
             ("Phone,DNC/~1,N/~2,N/~1,Y", "apply all", "removal_not_approved 0102 removal_not_approved"),
             ("Phone,Stage/~1,new/~2,lost", "where Stage!=lost", "0101 row_filtered"),

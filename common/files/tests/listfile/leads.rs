@@ -57,12 +57,12 @@ fn read(content: impl AsRef<[u8]>) -> Leads {
 #[test]
 fn every_row_comes_with_its_bytes_and_the_numbers_of_each_column() {
     let rows = ["\"A\r\nB\nC\";2015550100;201-555-0101;no", "", "Bo;N/A;;yes", "Cy;;;no", "Dee;2015550100;;no;more"];
-    let leads = read(format!("\u{feff}sep=;\r\nLeads\r\nName;Phone;SMS;DNC\r\n{}\r\n", rows.join("\r\n")));
+    let leads = read(format!("\u{feff}sep=;\r\nLeads\r\nName;Phone;SMS;Opt In\r\n{}\r\n", rows.join("\r\n")));
     let table = &leads.tables[0];
     assert_eq!((table.has_bom, table.declares_delimiter, table.line_end), (true, true, "\r\n"));
-    assert_eq!((table.delimiter, table.header.as_deref()), (Some(b';'), Some(&b"Name;Phone;SMS;DNC"[..])));
+    assert_eq!((table.delimiter, table.header.as_deref()), (Some(b';'), Some(&b"Name;Phone;SMS;Opt In"[..])));
     assert_eq!(table.phone_columns, [1, 2]);
-    assert!(table.notes.iter().any(|note| note.message.ends_with("not applied: DNC")), "{:?}", table.notes);
+    assert!(table.notes.iter().any(|note| note.message.ends_with("not applied: Opt In")), "{:?}", table.notes);
     assert_eq!((leads.texts, leads.lines), (rows.map(String::from).to_vec(), vec![4, 7, 8, 9, 10]));
     assert_eq!(leads.phones[..4], [vec![(1, Ok(A)), (2, Ok(B))], vec![], vec![(1, Err(LineError::NotDigits))], vec![]]);
     assert_eq!(leads.bad, [None, None, None, None, Some(LineError::Columns)]);

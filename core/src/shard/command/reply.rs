@@ -257,6 +257,10 @@ pub enum ShardRejection {
     #[error("this source's exemption of {0} has expired, and a copy without an expiry does not renew it")]
     #[failure(code = "exemption_not_renewed", params(date = _0.to_string()))]
     NotRenewed(Date),
+    /// Reference: No disconnection of the number is on record, so it needs no new owner; check the number.
+    #[error("no disconnection of this number is on record, so there is no new owner to confirm")]
+    #[failure(code = "number_not_disconnected")]
+    NotDisconnected,
 }
 
 /// The count of new entries, each row that added none with its entry, and the exemptions that each opt-out ended.

@@ -6,11 +6,13 @@ use std::collections::BTreeMap;
 use dnc_consensus::ApplyTransaction;
 use dnc_core::base::ids::RequestId;
 use dnc_core::optouts::exemption::{Basis, Exemption};
-use dnc_core::optouts::reassigned::{AnswerBatch, AnswerKind, AnswerLog, DISCONNECTED_REASON};
+use dnc_core::optouts::reassigned::{AGING_DAYS, AnswerBatch, AnswerKind, AnswerLog, DISCONNECTED_REASON};
 use dnc_core::optouts::suppression::Removal;
 use dnc_core::optouts::undo::UndoState;
 use dnc_core::shard::command::{ShardRejection, ShardReply};
 use dnc_core::shard::journal::JournalEvent;
+use jiff::ToSpan;
+use jiff::civil::Date;
 
 use super::edits::{self, Edit};
 use super::exemptions::all_exemptions;
@@ -31,7 +33,8 @@ pub(super) fn disconnection(author: &str, removed_ms: u64, import: Option<Reques
     }
 }
 
-/// Rejects a purchase for a disconnected number that had an exemption before, until someone confirms its new owner.
+/// Rejects a purchase for a disconnected number until someone confirms its new owner. A carrier's file also has numbers
+/// whose former owner was never a customer, so there it needs an earlier exemption, or a purchase too soon for a new owner.
 pub(super) fn reject_former_owner(
     answers: &AnswerLog,
     new: &Exemption,
@@ -39,8 +42,13 @@ pub(super) fn reject_former_owner(
     rules: ApplyRules,
 ) -> Result<(), ShardRejection> {
     let applies = rules >= ApplyRules::Level7 && new.basis == Basis::Purchase;
+    let was_customer = |day: Date| {
+        answers.has_yes()
+            || new.since <= day.saturating_add(AGING_DAYS.days())
+            || existing.iter().any(|(old, _)| old.since <= day)
+    };
     match answers.unconfirmed_since(new.since).filter(|_| applies) {
-        Some(day) if existing.iter().any(|(old, _)| old.since <= day) => Err(ShardRejection::FormerOwner(day)),
+        Some(day) if was_customer(day) => Err(ShardRejection::FormerOwner(day)),
         _ => Ok(()),
     }
 }
@@ -73,6 +81,13 @@ impl Shard {
         for (number, mut new) in by_number {
             self.require_owned(number)?;
             let mut log = answers(&loaded.state, tenant, number)?;
+            for confirmation in new.iter().filter(|answer| answer.kind == AnswerKind::NewOwner) {
+                match log.disconnected_since() {
+                    None => return Err(ShardRejection::NotDisconnected.into()),
+                    Some(day) if confirmation.since <= day => return Err(ShardRejection::Disconnected(day).into()),
+                    Some(_) => {}
+                }
+            }
             new.retain(|answer| log.insert(*answer));
             let latest = new.iter().filter(|answer| answer.kind.ends_exemptions()).max_by_key(|answer| answer.since);
             let exemptions = if latest.is_some() { all_exemptions(&loaded, (number, tenant))? } else { Vec::new() };

@@ -74,6 +74,7 @@ fn stored_events(history: &NumberHistory, options: &TenantOptions, reopened_ms: 
             // The history omits the author, so any entry of the company's may be a reply that awaits review.
             is_review: opt_out.origin != Origin::Consumer,
             is_undated: opt_out.import.is_some() && opt_out.requested_ms.is_none(),
+            undated_from_ms: 0,
             is_do_not_call: false,
             entered_ms: from_ms.max(reopened_ms),
             from_ms,
@@ -95,6 +96,7 @@ fn stored_events(history: &NumberHistory, options: &TenantOptions, reopened_ms: 
                 is_by_consumer: true,
                 is_review: false,
                 is_undated: false,
+                undated_from_ms: 0,
                 is_do_not_call: !refusal.basis.is_consent(),
                 entered_ms,
                 from_ms: entered_ms,

@@ -4,7 +4,7 @@
 //! bulk write that names no import may be part of a replacement too, so the latest one of each source is recorded.
 
 use dnc_clock::{DAY_MS, now_ms};
-use dnc_core::base::ids::TenantId;
+use dnc_core::base::ids::{RequestId, TenantId};
 use dnc_core::base::release::LEVEL_6;
 use dnc_core::optouts::undo::{Replacement, Replacements, UndoTarget, source_key};
 use dnc_core::shard::job::{Job, JobKind, JobSearch};
@@ -27,6 +27,19 @@ impl History {
         let mut job = Job::new(source_key(source).namespaced(b"untracked"), tenant, JobKind::Untracked, now_ms());
         (job.version, job.finished_ms, job.details.source) = (job.started_ms, Some(job.started_ms), source.into());
         self.put(job).await.map(drop)
+    }
+
+    /// When the source of an exemption import was last replaced by a file with the same columns.
+    pub async fn previous_export_ms(&self, tenant: TenantId, import: RequestId) -> Result<Option<u64>, Error> {
+        let own = self.get(tenant, &import.to_string()).await?.details;
+        let is_previous = |job: &Job| {
+            let is_whole = job.details.replace && job.finished_ms.is_some() && job.undo.is_none();
+            is_whole && source_key(&job.details.source) == source_key(&own.source)
+        };
+        let Some(job) = self.latest(tenant, JobKind::Exemptions).await?.into_iter().find(is_previous) else {
+            return Ok(None);
+        };
+        Ok((self.get(tenant, &job.id.to_string()).await?.details.layout == own.layout).then_some(job.started_ms))
     }
 
     /// The recent replacements, except for `target` and those that were undone.

@@ -67,6 +67,7 @@ async fn registry_json_shape() {
             "jurisdiction": "TX",
             "enabled": true,
             "max_age_days": 92,
+            "grace_days": 0,
             "max_age_source": "Tex. Bus. & Com. Code 304.051",
             "keep_versions": 3,
             "guard": {"shrink_percent": 20, "growth_percent": 100},

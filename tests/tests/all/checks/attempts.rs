@@ -252,8 +252,8 @@ async fn a_replaced_call_log_counts_its_attempts_once() -> Result<()> {
     let row =
         |hours| format!("{FLORIDA},{}\n", (Timestamp::now() - SignedDuration::from_hours(hours)).strftime("%F %R:17"));
     cli.write("cdr.csv", &format!("phone,time\n{}{}", row(10), row(8)))?;
-    let output = cli.run("calls import cdr.csv --time-zone UTC")?;
-    let id = output.split("imports undo ").nth(1).and_then(|rest| rest.split_whitespace().next()).unwrap_or_default();
+    let output = cli.run("calls import cdr.csv --time-zone UTC -o json")?;
+    let id = output.split("\"import_id\":").nth(1).and_then(|rest| rest.split('"').nth(1)).unwrap_or_default();
     cli.run(&format!("calls import cdr.csv --time-zone America/New_York --replace {id} --reason wrong~zone"))?;
     assert_eq!(dial(&cli, FLORIDA, "", 3).await?, 1);
     Ok(())

@@ -34,7 +34,7 @@ async fn a_table_applies_at_once_and_loosening_it_needs_a_confirmation() -> Resu
     }
     cli.run("policy undo-import --allow-loosening")?;
     cli.check(NUMBER, "clear")?;
-    assert_eq!(cli.run("policy export")?, built_in);
+    assert_eq!(cli.run("policy export --tenant acme")?, built_in);
     cli.expect_error("policy undo-import", "no import")?;
     cli.dev.stop().await
 }

@@ -181,7 +181,7 @@ async fn do_not_call_row_ends_a_purchase_and_an_undeclared_brand_does_not_weaken
     let import = |flag: &str| {
         let rows = format!("{customer},{day},{flag}\n3125550102,{day},No\n");
         cli.write("shop.csv", &format!("Phone,Purchase Date,Do Not Call\n{rows}"))?;
-        cli.run("exempt import shop.csv --granted-by job --source shop -o json")
+        cli.run("exempt import shop.csv --granted-by job --source shop --no-opt-outs -o json")
     };
     import("No")?;
     cli.check(customer, "clear")?;

@@ -47,8 +47,7 @@ async fn a_row_that_is_later_wider_or_ends_an_exemption_is_no_repeat() -> Result
 
     import(&cli, &dated(CUSTOMER, 9), "", "")?;
     import(&cli, &format!("Phone\n{CUSTOMER}\n"), "", "1 were already on the list")?;
-    cli.expect_error(&format!("exempt grant {CUSTOMER} --basis consent --since {} --granted-by web", days_ago(3)), "")?;
-    cli.run(&format!("exempt grant {CUSTOMER} --basis consent --since {} --granted-by web --force", days_ago(3)))?;
+    cli.run(&format!("exempt grant {CUSTOMER} --basis consent --since {} --granted-by web", days_ago(3)))?;
     import(&cli, &format!("Phone,Name\n{CUSTOMER},Kim\n"), "", "")?;
     cli.run(&format!("suppress remove {CUSTOMER} --reason asked"))?;
     cli.check(CUSTOMER, "listed")?;
@@ -65,7 +64,7 @@ async fn a_file_without_the_expiry_column_does_not_lengthen_a_consent() -> Resul
     cli.write("consents.csv", &format!("Phone,Consent Date\n{CUSTOMER},{since}\n"))?;
     for flags in ["", " --replace"] {
         cli.run(&format!("{import}{flags}"))?;
-        cli.expect_output(&format!("check {CUSTOMER} -o json"), &format!("{expiry}T12:00:00"))?;
+        cli.expect_output("exempt export", &format!("{expiry}T12:00:00"))?;
     }
     cli.dev.stop().await
 }

@@ -3,6 +3,7 @@
 use dnc_clock::format_rfc3339;
 use dnc_core::base::ids::TenantId;
 use dnc_core::catalog::Catalog;
+use dnc_core::optouts::suppression::PREVIOUS_IMPORT_FIELD;
 use dnc_core::optouts::suppression::{Removal, Scope};
 use dnc_core::policy::Relationship;
 use dnc_core::shard::journal::JournalEvent;
@@ -19,7 +20,17 @@ pub fn event_outcome(event: &JournalEvent, tenant: TenantId, catalog: &Catalog) 
         RecordOutcome::new(name).with("reason", &removal.reason).with("removed_by", &removal.removed_by)
     };
     match event {
-        JournalEvent::Suppressed { registry, scope, origin, added_ms, requested_ms, expires_ms, added_by, missing } => {
+        JournalEvent::Suppressed {
+            registry,
+            scope,
+            origin,
+            added_ms,
+            requested_ms,
+            expires_ms,
+            added_by,
+            missing,
+            previous_import_ms,
+        } => {
             let is_undeclared = catalog.tenants.get(&tenant).is_some_and(|tenant| !tenant.options.recognizes(scope));
             let scope = match scope {
                 Scope::Tenant => "tenant".to_owned(),
@@ -32,6 +43,7 @@ pub fn event_outcome(event: &JournalEvent, tenant: TenantId, catalog: &Catalog) 
                 .with(UNDECLARED_SCOPE, or_empty(is_undeclared.then_some(true)))
                 .with("origin", origin.as_str())
                 .with("added_at", format_rfc3339(*added_ms))
+                .with(PREVIOUS_IMPORT_FIELD, or_empty(previous_import_ms.map(format_rfc3339)))
                 .with("expires_at", or_empty(expires_ms.map(format_rfc3339)))
                 .with("added_by", added_by)
                 .with(MISSING_FIELDS, or_empty(missing.as_ref().map(missing_fields)));

@@ -7,7 +7,7 @@ use dnc_api::upload::UploadedFile;
 use dnc_core::base::failure::InvalidField;
 use dnc_core::base::ids::RequestId;
 use dnc_core::shard::job::OPT_OUTS_COUNT;
-use dnc_diagnostic::{Diagnose, Diagnostic, reason};
+use dnc_diagnostic::{Diagnose, Diagnostic, ToParam, reason};
 use dnc_files::{ReadAs, RejectTable};
 use dnc_imports::upload::describe;
 use dnc_proto::v1::{self, ReportCallLogRequest, ReportCallsResponse, UploadColumn, UploadLine, UploadResult};
@@ -119,6 +119,12 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
         if replacement.is_some() {
             (total.repeated, total.changed) = (0, 0);
         }
+        // The same file with the same options differs only by the dispositions that were explained since.
+        let id = result.import_id.to_param();
+        if diagnostics.iter().any(|note| note.code == "call_log_imported_before" && note.params.get("id") == Some(&id))
+        {
+            total.repeated += std::mem::take(&mut total.changed);
+        }
         result.diagnostics.extend(diagnostics.into_iter().chain(notes(&total, unread, inbound)));
         result.diagnostics.extend(super::requests::notes(reader.requests, &total, (dry_run, no_opt_outs)));
         let skipped = unread.saturating_sub(result.rejected);
@@ -147,7 +153,19 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
                 Error::File(error.reason().message(format!("{error} (this import is {})", result.import_id)))
             })?);
             let reason = format!("{} (replaced by import {})", request.reason, result.import_id);
-            cluster.undo(v1::UndoImportRequest { reason, replaced_by: result.import_id.clone(), ..request }).await?;
+            let (replaced_by, undoes_opt_outs) = (result.import_id.clone(), request.undo_opt_outs);
+            let undone = cluster.undo(v1::UndoImportRequest { reason, replaced_by, ..request }).await?;
+            if let count @ 1.. =
+                if undoes_opt_outs { undone.opt_outs_undone.saturating_sub(undone.still_opted_out) } else { 0 }
+            {
+                // Reference: The replaced call log had opt-outs that this one lacks, and they were taken back.
+                let note = reason!("replaced_opt_outs_undone", count);
+                result.diagnostics.push(
+                    note.message(format!(
+                        "opt-outs that only the replaced import had, and that were taken back: {count}"
+                    )),
+                );
+            }
         }
         Ok(UploadResult { notes: dnc_diagnostic::messages(&result.diagnostics), ..result })
     }
@@ -219,7 +237,7 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
                 },
             };
             reader.count_note(&record);
-            batch.dated_requests.extend(reader.dated_request(&record));
+            batch.dated_requests.extend(reader.dated_requests(&record));
             match unread {
                 Some(row) if row.earliest.is_empty() => undated.push(row),
                 row => batch.unread_rows.extend(row),

@@ -7,6 +7,7 @@ use dnc_api::upload::UploadedFile;
 use dnc_audit::convert::{midnight_ms, millis};
 use dnc_clock::{DAY_MS, format_rfc3339};
 use dnc_core::base::failure::MAX_ID_BYTES;
+use dnc_core::number::PhoneNumber;
 use dnc_diagnostic::{Diagnose, Diagnostic, reason};
 use dnc_files::{Field, LineError, ListFileError, REASON_COLUMN, ReadAs, Record, SkipReason, TimeParser, plain_name};
 use dnc_proto::v1::{CallLogProgress, DatedRequest, MadeCall, UnreadCallRow};
@@ -22,6 +23,7 @@ const MAX_STORED_LINE: u64 = 1 << 20;
 const SPAN_MARGIN_MS: u64 = 3_600_000;
 /// The most unknown dispositions that one import asks about.
 const MAX_UNKNOWN: usize = 30;
+const MAX_OWN_LINES: usize = 10_000;
 
 #[derive(Default)]
 pub struct RowReader {
@@ -47,6 +49,8 @@ pub struct RowReader {
     first_note: Option<Timestamp>,
     /// The first unknown dispositions, each with its first line.
     unknown_dispositions: Vec<(String, u64)>,
+    /// The calling numbers of the outbound calls.
+    own_lines: BTreeSet<PhoneNumber>,
     inbound: u64,
     ambiguous_times: u64,
     times_without_seconds: u64,
@@ -100,9 +104,13 @@ impl RowReader {
         let set = settings.iter().map(|setting| fields::set_default(&mut defaults, setting).map(|field| field.name()));
         let default_fields = Vec::from_iter(set.collect::<Result<BTreeSet<_>, _>>().map_err(Error::File)?).join(", ");
         let (mut has_seconds, mut minutes, mut rows, mut requests) = (false, BTreeSet::new(), 0, 0);
+        let mut own_lines = BTreeSet::new();
         let mut table = for_each_record(file, &mut |record| {
             let time = record.call_time();
             rows += 1;
+            if record.skipped.is_none() && own_lines.len() < MAX_OWN_LINES {
+                own_lines.extend(PhoneNumber::parse(record.get(Field::CallingNumber)));
+            }
             requests += u64::from(!record.remarks.stop_columns.is_empty());
             times.get_or_insert_with(|| record.layout.time_parser()).observe(&time);
             if let Some(seconds) =
@@ -134,6 +142,7 @@ impl RowReader {
             default_fields,
             rows,
             requests,
+            own_lines,
             ..RowReader::default()
         };
         Ok((reader, table))
@@ -220,18 +229,41 @@ impl RowReader {
         record.remarks.stop_columns.iter().copied().find(|&index| self.times.earliest(&record.cells[index]).is_err())
     }
 
+    /// The numbers that a skipped or rejected row is about, the likeliest first. On an inbound call, a column such as
+    /// `Phone` has the customer for some dialers and the company for others. So a request counts for both ends of the call,
+    /// except one that the log shows to be the company's.
+    fn parties(&self, record: &Record) -> Vec<PhoneNumber> {
+        let is_request = record.skipped == Some(SkipReason::Inbound) && !record.remarks.stop_columns.is_empty();
+        let caller = PhoneNumber::parse(record.get(Field::CallingNumber)).ok().filter(|_| is_request);
+        let both = dnc_diagnostic::distinct(record.likely_number().into_iter().chain(caller));
+        let others = Vec::from_iter(both.iter().copied().filter(|number| !self.own_lines.contains(number)));
+        if others.is_empty() { both } else { others }
+    }
+
+    /// The requests that the row's call or unread row does not carry.
+    pub fn dated_requests(&self, record: &Record) -> Vec<DatedRequest> {
+        if record.remarks.stop_columns.is_empty() {
+            return Vec::new();
+        }
+        let (parties, date) = (self.parties(record), self.request_date(record));
+        let in_call = self.stop_column(record).and_then(|_| self.times.earliest(&record.call_time()).ok());
+        let request = |(index, number): (usize, &PhoneNumber)| {
+            let requested = date.or(in_call.filter(|_| index > 0))?;
+            Some(DatedRequest { phone_number: number.to_string(), requested_at: requested.to_string() })
+        };
+        parties.iter().enumerate().filter_map(request).collect()
+    }
+
     /// The earliest request in columns such as `Opt Out Date`. The bare date of the call itself may be before the call,
     /// unless the call's disposition has the request too.
-    pub fn dated_request(&self, record: &Record) -> Option<DatedRequest> {
+    fn request_date(&self, record: &Record) -> Option<Timestamp> {
         let is_in_call = |cell: &str| {
             self.instant(cell).is_err()
                 && self.times.day(cell) == self.times.day(&record.call_time())
                 && dnc_files::is_stop_disposition(record.get(Field::Disposition))
         };
         let cells = record.remarks.stop_columns.iter().map(|&index| &record.cells[index]);
-        let requested =
-            cells.filter(|cell| !is_in_call(cell)).filter_map(|cell| self.times.earliest(cell).ok()).min()?;
-        Some(DatedRequest { phone_number: record.likely_number()?.to_string(), requested_at: requested.to_string() })
+        cells.filter(|cell| !is_in_call(cell)).filter_map(|cell| self.times.earliest(cell).ok()).min()
     }
 
     pub fn count_note(&mut self, record: &Record) {
@@ -282,7 +314,7 @@ impl RowReader {
         UnreadCallRow {
             kind: kind.as_str().into(),
             line: line_of(record),
-            phone_number: record.likely_number().map(|number| number.to_string()).unwrap_or_default(),
+            phone_number: self.parties(record).first().map(PhoneNumber::to_string).unwrap_or_default(),
             call_id: call_id[..call_id.floor_char_boundary(MAX_ID_BYTES)].into(),
             earliest,
             latest,

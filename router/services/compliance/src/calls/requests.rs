@@ -47,7 +47,14 @@ impl ComplianceService {
         response: &mut v1::ReportCallsResponse,
     ) -> Result<(), Error> {
         let name = if import.is_some() { "call log" } else { "reported call" };
-        let source = RequestSource { reason: "the record of a call says not to call again", name, author, import };
+        let source = RequestSource {
+            reason: "the record of a call says not to call again",
+            name,
+            author,
+            import,
+            is_table: false,
+            previous_ms: None,
+        };
         let counts = self.suppressions.add_stop_requests(tenant, requests, source).await?;
         (response.opt_outs, response.opt_outs_outranked) = (counts.entered, counts.outranked);
         Ok(())

@@ -7,6 +7,7 @@ use dnc_audit::convert::{self, detail_ms};
 use dnc_clock::HOUR_MS;
 use dnc_core::base::ids::RequestId;
 use dnc_core::catalog::Catalog;
+use dnc_core::optouts::suppression::PREVIOUS_IMPORT_FIELD;
 use dnc_core::optouts::suppression::request_effective_ms;
 use dnc_core::registry::RegistryKind;
 use dnc_proof::block::Block;
@@ -120,6 +121,8 @@ pub struct OptOutEvent {
     pub is_review: bool,
     /// Whether it is from a file that gave no date for the request, or conflicting ones.
     pub is_undated: bool,
+    /// The time after which an undated request was made, or 0.
+    pub undated_from_ms: u64,
     /// Whether a refusal is a request not to be called.
     pub is_do_not_call: bool,
     /// When the opt-out was entered into this system.
@@ -358,6 +361,7 @@ impl EventKind {
                 is_review: is_review(outcome.detail("origin"), outcome.detail("added_by")),
                 is_undated: is_undated(outcome.detail(convert::MISSING_FIELDS))
                     && original_added_ms(outcome.detail("added_at"), entered_ms).is_none(),
+                undated_from_ms: detail_ms(outcome, PREVIOUS_IMPORT_FIELD).unwrap_or_default(),
                 is_do_not_call: !outcome.detail(convert::DO_NOT_CALL).is_empty(),
                 entered_ms,
                 from_ms,

@@ -90,16 +90,22 @@ impl NumberRecords {
         let valid = || {
             self.opt_outs.iter().map(|(_, entry)| entry).filter(|entry| entry.is_by_consumer && !self.is_void(entry))
         };
-        valid().filter(|entry| entry.is_undated && at_ms < entry.from_ms && entry.names.matches(names)).any(|entry| {
-            let dates_it = |other: &OptOutEvent| {
-                !other.is_undated
-                    && other.id != entry.id
-                    && (other.requested_ms[0]..self.end_ms(other)).contains(&entry.from_ms)
-            };
-            let is_from_call =
-                |request: &StopRequest| request.id.is_empty() && request.start_s() as u64 <= entry.from_ms / 1_000;
-            !valid().any(dates_it) && !self.stop_requests.iter().any(is_from_call)
-        })
+        valid()
+            .filter(|entry| {
+                entry.is_undated
+                    && (entry.undated_from_ms..entry.from_ms).contains(&at_ms)
+                    && entry.names.matches(names)
+            })
+            .any(|entry| {
+                let dates_it = |other: &OptOutEvent| {
+                    !other.is_undated
+                        && other.id != entry.id
+                        && (other.requested_ms[0]..self.end_ms(other)).contains(&entry.from_ms)
+                };
+                let is_from_call =
+                    |request: &StopRequest| request.id.is_empty() && request.start_s() as u64 <= entry.from_ms / 1_000;
+                !valid().any(dates_it) && !self.stop_requests.iter().any(is_from_call)
+            })
     }
 
     /// Describes a request, unless it became an opt-out in time, or its customer file was undone.

@@ -52,7 +52,7 @@ impl Upload<'_> {
                 0 => error,
                 count => Diagnostic {
                     message: format!(
-                        "{error}\nWARNING: refusals of consent in this file that were NOT APPLIED: {count}"
+                        "{error}\nWARNING: refusals of consent and requests not to be called in this file that were NOT APPLIED: {count}"
                     ),
                     ..error
                 },

@@ -62,7 +62,11 @@ impl Exemptions {
             .write_or_preview((tenant, deadline, dry_run), items, |item| item.0, |_| ENTRY_OVERHEAD_BYTES, command)
             .await?
         {
-            let ShardReply::AnswersRecorded { ended, kept } = reply else { return Err(Error::Unexpected) };
+            let (ended, kept) = match reply {
+                ShardReply::AnswersRecorded { ended, kept } => (ended, kept),
+                ShardReply::Rejected(rejection) => return Err(Error::Rejected(rejection)),
+                _ => return Err(Error::Unexpected),
+            };
             response.exemptions_ended += ended;
             response.exemptions_kept += kept;
         }

@@ -1,6 +1,6 @@
 //! Records refusals of consent. The shards decide which consents end.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::base::ids::{RequestId, ShardId, TenantId};
@@ -41,7 +41,7 @@ impl Exemptions {
         let batch = Refusals { tenant, items: Vec::new(), source, author, at_ms: dnc_clock::now_ms(), import };
         let command = |items| ShardCommand::Refuse(Refusals { items, ..batch.clone() });
         let items = latest_of_each(items.into_iter().flatten());
-        let requests =
+        let requests: BTreeSet<_> =
             items.iter().filter(|item| item.is_do_not_call && add_opt_outs && !dry_run).map(stop_request).collect();
         let size_of = |item: &Refusal| ENTRY_OVERHEAD_BYTES + item.brand.len() + batch.source.len();
         let replies =
@@ -52,7 +52,14 @@ impl Exemptions {
             _ => Err(Error::Unexpected),
         };
         let consents_ended = replies.into_iter().map(count).sum::<Result<_, _>>()?;
+        let previous_ms = match import.filter(|_| !requests.is_empty()) {
+            // Opt-outs must not depend on it.
+            Some(id) => history.previous_export_ms(tenant, id).await.ok().flatten(),
+            None => None,
+        };
         let source = RequestSource {
+            is_table: true,
+            previous_ms,
             reason: "a customer record says not to call",
             name: &batch.source,
             author: &batch.author,

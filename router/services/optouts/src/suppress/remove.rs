@@ -219,9 +219,12 @@ impl Suppressions {
         let opted_in_ms = opted_in.map(|text| entry::parse_opt_in(text, now_ms())).transpose()?;
         let reason = RemovalReason { opted_in_ms, ..RemovalReason::new(request.reason, request.removed_by)? };
         let request_id = super::request_id_or_new(&request.request_id)?;
+        // Someone who removes one number has seen that the opt-in came last, even on the same day or after a nightly repeat.
+        let latest_ms =
+            opted_in_ms.map(|ms| if ms.is_multiple_of(DAY_MS) { suppression::request_effective_ms(ms) } else { ms });
         let selector = match parse_entry_ids(&request.entry_ids)? {
             entries if entries.is_empty() => EntrySelector::Matching(
-                self.removal_filter(tenant, &request.request_id, &request.scope)?.with_opt_in(opted_in_ms),
+                self.removal_filter(tenant, &request.request_id, &request.scope)?.with_opt_in(latest_ms),
             ),
             _ if !request.scope.is_empty() => {
                 return Err(InvalidField::new("scope", "cannot be combined with entry_ids")

@@ -6,7 +6,7 @@ use dnc_clock::now_ms;
 use dnc_core::base::ids::{RequestId, TenantId};
 use dnc_core::base::release::LEVEL_5;
 use dnc_core::number::PhoneNumber;
-use dnc_core::optouts::suppression::{Origin, Scope, Suppression};
+use dnc_core::optouts::suppression::{Origin, PREVIOUS_IMPORT_FIELD, Scope, Suppression};
 use dnc_core::shard::command::Addition;
 use dnc_proto::internal::SuppressionDetails;
 use prost::Message;
@@ -32,6 +32,10 @@ pub struct RequestSource<'a> {
     pub name: &'a str,
     pub author: &'a str,
     pub import: Option<RequestId>,
+    /// Whether it is a table that is exported again and again, so that a date can be that of the row's last change.
+    pub is_table: bool,
+    /// When the same table was last imported whole, in Unix milliseconds. A new request was made after that export.
+    pub previous_ms: Option<u64>,
 }
 
 #[derive(Default)]
@@ -73,9 +77,15 @@ impl Suppressions {
             let id = ids.find(|id| history.is_none_or(|history| !history.ended.contains(id))).expect("endless");
             let (number, mut suppression) = (request.number, request.into_entry(id, tenant, &source, now));
             scopes::normalize(&snapshot.catalog, &mut suppression);
-            is_blocked.push(history.iter().flat_map(|history| &history.active).any(|entry| {
+            let blocking = history.iter().flat_map(|history| &history.active).filter(|entry| {
                 (entry.origin, &entry.scope, entry.expires_ms) == (Origin::Consumer, &Scope::Tenant, None)
-            }));
+            });
+            let blocked_ms = blocking.map(|entry| entry.requested_ms.unwrap_or(entry.added_ms)).max();
+            // Without its date, the row is a repeat, unless it ends an exemption.
+            if source.is_table && blocked_ms.is_some() && suppression.requested_ms > blocked_ms {
+                suppression.requested_ms = None;
+            }
+            is_blocked.push(blocked_ms.is_some());
             items.push(PendingEntry {
                 position: items.len() as u64,
                 addition: Addition { number, registry, suppression },
@@ -103,11 +113,17 @@ impl Suppressions {
 
 impl StopRequest {
     fn into_entry(self, id: RequestId, tenant: TenantId, source: &RequestSource<'_>, now_ms: u64) -> Suppression {
+        let previous = source.previous_ms.filter(|_| self.requested_ms.is_none());
+        let previous = previous.map(|ms| (PREVIOUS_IMPORT_FIELD.into(), dnc_clock::format_rfc3339(ms)));
         let details = SuppressionDetails {
             reason: source.reason.into(),
             source: source.name.into(),
             added_by: source.author.into(),
-            metadata: (!self.call_id.is_empty()).then(|| ("call_id".into(), self.call_id)).into_iter().collect(),
+            metadata: (!self.call_id.is_empty())
+                .then(|| ("call_id".into(), self.call_id))
+                .into_iter()
+                .chain(previous)
+                .collect(),
             ..Default::default()
         };
         Suppression {

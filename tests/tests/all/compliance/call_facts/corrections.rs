@@ -162,10 +162,10 @@ async fn a_request_moves_with_its_call_if_the_replacement_lacks_the_disposition(
             |id: i64, error_s| format!("{number},{id},{:.3}", now + jiff::SignedDuration::from_secs(id * 20 + error_s));
         let [before, request, after] = [0, 1, 2].map(|id| row(id, error_s));
         cli.write("cdr.csv", &format!("phone,call_id,time,result\n{before},Busy\n{request},DNC\n{after},Busy\n"))?;
-        let id = import_id(&cli.run("calls import cdr.csv -o json")?)?;
+        let id = import_id(&cli.run("calls import cdr.csv --no-opt-outs -o json")?)?;
         cli.run(&format!("imports undo {id} --reason wrong~times"))?;
         cli.write("short.csv", &format!("phone,call_id,time\n{}\n", [0, 1, 2].map(|id| row(id, 0)).join("\n")))?;
-        cli.run("calls import short.csv --set technology=manual")?;
+        cli.run("calls import short.csv --no-opt-outs --set technology=manual")?;
         evidence(&cli, number, &[&format!("Cannot be determined: {count}"), "manual (SET BY THE IMPORTER"])?;
     }
     let report = report(&cli)?;
@@ -233,10 +233,10 @@ async fn a_dismissal_does_not_cover_another_request_that_a_replacement_moves_to_
     let [misread, real] = [3, 2].map(|hours| minute - jiff::SignedDuration::from_hours(hours));
     let rows = [misread, real].map(|at| format!("3125559001,DNC,{}\n", at.strftime("%F %H:%M")));
     cli.write("cdr.csv", &format!("phone,result,time\n{}", rows.concat()))?;
-    let id = import_id(&cli.run("calls import cdr.csv --time-zone UTC -o json")?)?;
+    let id = import_id(&cli.run("calls import cdr.csv --no-opt-outs --time-zone UTC -o json")?)?;
     let time = misread.strftime("%FT%H:%M:59").to_string();
     cli.run(&format!("imports dismiss {id} --request 3125559001 --called-at {time}Z --reason misread"))?;
-    cli.run(&format!("calls import cdr.csv --time-zone Africa/Lagos --replace {id} --reason zone"))?;
+    cli.run(&format!("calls import cdr.csv --no-opt-outs --time-zone Africa/Lagos --replace {id} --reason zone"))?;
     let open = report(&cli)?["open_requests"].to_string();
     assert!(open.contains(&time), "{open}");
     cli.dev.stop().await
@@ -248,7 +248,7 @@ async fn a_withdrawn_request_stays_open_in_a_later_period_if_another_one_is_dism
     let [day, today] = [5, 0].map(dnc_tests::ordinary::days_ago);
     let import = |time: &str| {
         cli.write("cdr.csv", &format!("phone,result,time\n3125559001,DNC,{day} {time}\n"))?;
-        import_id(&cli.run("calls import cdr.csv --time-zone UTC -o json")?)
+        import_id(&cli.run("calls import cdr.csv --no-opt-outs --time-zone UTC -o json")?)
     };
     cli.run(&format!("imports undo {} --reason mistake", import("18:10")?))?;
     let id = import("19:10")?;

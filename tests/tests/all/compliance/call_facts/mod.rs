@@ -154,7 +154,7 @@ async fn an_unknown_value_or_an_undone_exemption_makes_a_call_undetermined() -> 
     cli.run("calls import agency.csv")?;
     // A request that only an earlier call's disposition has.
     cli.write("asked.csv", &format!("phone,status,time\n3125559011,DNC,{}T15:00:01Z\n", days_ago(60)))?;
-    cli.run("calls import asked.csv")?;
+    cli.run("calls import asked.csv --no-opt-outs")?;
     (expected["10"], expected["11"]) = (json!("brand"), json!("request_not_entered"));
     assert_eq!(calls(&report(&cli)?, "first_undetermined", "reasons"), expected);
     evidence(&cli, "3125559011", &["suggests a request not to call again"])?;

@@ -15,14 +15,14 @@ async fn a_request_in_any_column_or_direction_counts_until_it_is_entered() -> Re
     ];
     let rows = rows.map(|row| format!("{row},{now:.3}\n")).concat();
     cli.write("first.csv", &format!("from,to,direction,disposition,agent notes,time\n{rows}"))?;
-    let first = import_id(&cli.run("calls import first.csv -o json")?)?;
+    let first = import_id(&cli.run("calls import first.csv --no-opt-outs -o json")?)?;
     let open = report(&cli)?;
     assert_eq!((&open["opt_outs"]["not_entered"], states(&open)[2]), (&json!(3), "no_evidence"), "{open}");
 
     let later = now + jiff::SignedDuration::from_secs(61);
     let redials = [1, 2, 3, 4].map(|line| format!("312555900{line},{later:.3},\n")).concat();
     cli.write("later.csv", &format!("to,time,notes\n{redials}"))?;
-    cli.run("calls import later.csv")?;
+    cli.run("calls import later.csv --no-opt-outs")?;
     evidence(&cli, "3125559004", &["CLEAR and scrubbed: 2"])?;
     for number in ["3125559001", "3125559002", "3125559003"] {
         evidence(&cli, number, &["Cannot be determined: 1"])?;
@@ -34,7 +34,7 @@ async fn a_request_in_any_column_or_direction_counts_until_it_is_entered() -> Re
     cli.run(&format!("imports dismiss {first} --request all --reason training~data"))?;
     evidence(&cli, "3125559002", &["training data"])?;
     assert_eq!(report(&cli)?["opt_outs"]["dismissed_requests"], 3);
-    cli.run("calls import first.csv")?;
+    cli.run("calls import first.csv --no-opt-outs")?;
     assert_eq!(report(&cli)?["opt_outs"]["not_entered"], 3);
 
     // The preview of a file whose opt-outs were removed matches its import, which adds none again.
@@ -48,7 +48,7 @@ async fn a_request_in_any_column_or_direction_counts_until_it_is_entered() -> Re
     cli.run("check 3125559005")?;
     let rows = format!("3125559005,{later:.3},,{}\n3125559006,,DNC,\n", days_ago(16));
     cli.write("dated.csv", &format!("to,time,result,opt out date\n{rows}"))?;
-    cli.expect_error("calls import dated.csv", "calls recorded: 1")?;
+    cli.expect_error("calls import dated.csv --no-opt-outs", "calls recorded: 1")?;
     evidence(&cli, "3125559005", &["Cannot be determined: 1"])?;
     assert_eq!(report(&cli)?["opt_outs"]["not_entered"], 2);
     cli.dev.stop().await
@@ -60,7 +60,7 @@ async fn earlier_requests_unread_notes_and_unfinished_imports_count_until_they_a
     cli.run("check 3125559001")?;
     let now = Timestamp::now();
     cli.write("today.csv", &format!("to,time\n3125559001,{now:.3}\n"))?;
-    let today = import_id(&cli.run("calls import today.csv -o json")?)?;
+    let today = import_id(&cli.run("calls import today.csv --no-opt-outs -o json")?)?;
     let is_honored = || Ok::<_, anyhow::Error>(states(&report(&cli)?)[2] == "met");
     ensure!(is_honored()?);
 
@@ -69,7 +69,7 @@ async fn earlier_requests_unread_notes_and_unfinished_imports_count_until_they_a
         days_ago(60)
     );
     cli.write("old.csv", &log)?;
-    let old = import_id(&cli.expect_output("calls import old.csv -o json", "call_notes_unread")?)?;
+    let old = import_id(&cli.expect_output("calls import old.csv --no-opt-outs -o json", "call_notes_unread")?)?;
     assert_eq!(report(&cli)?["open_requests"][0]["import_id"], old);
     cli.run(&format!(
         "imports dismiss {old} --request 3125559002 --called-at {}T15:00:01Z --reason a~company",
@@ -80,12 +80,12 @@ async fn earlier_requests_unread_notes_and_unfinished_imports_count_until_they_a
     ensure!(is_honored()?);
     evidence(&cli, "3125559002", &["dismissed as misread", "a company"])?;
     // The dismissal covers another import of the same call.
-    cli.run("calls import old.csv --column objection=notes")?;
+    cli.run("calls import old.csv --no-opt-outs --column objection=notes")?;
     ensure!(is_honored()?);
 
     // Only an opt-out that covers the call closes its request.
     cli.write("asked.csv", &format!("to,time,result,campaign\n3125559004,{}T15:00:01Z,DNC,solar\n", days_ago(2)))?;
-    cli.run("calls import asked.csv")?;
+    cli.run("calls import asked.csv --no-opt-outs")?;
     for (campaign, open) in [("roofing", json!(1)), ("solar", Value::Null)] {
         cli.run(&format!("suppress add 3125559004 --reason asked --added-by kim --campaign {campaign}"))?;
         assert_eq!(report(&cli)?["opt_outs"]["not_entered"], open);
@@ -104,7 +104,7 @@ async fn earlier_requests_unread_notes_and_unfinished_imports_count_until_they_a
     cli.run(&format!("imports dismiss {id} --reason test~calls"))?;
     cli.expect_error("report --strict", "still running or was interrupted")?;
     cli.expect_error("audit evidence 3125559001 --strict", "still running or was interrupted")?;
-    cli.expect_error(&format!("calls import asked.csv --replace {id} --reason fix"), "did not finish")?;
+    cli.expect_error(&format!("calls import asked.csv --no-opt-outs --replace {id} --reason fix"), "did not finish")?;
     cli.run(&format!("imports undo {id} --reason interrupted"))?;
     assert_eq!(report(&cli)?["omissions"], json!([]));
 
@@ -114,12 +114,15 @@ async fn earlier_requests_unread_notes_and_unfinished_imports_count_until_they_a
     let rows = format!("3125559005,{now:.3},DNC,{}\n3125559006,{now:.3},Answered,{}\n", days_ago(3), days_ago(0));
     cli.write("dated.csv", &format!("to,time,result,opt out date\n{rows}"))?;
     for _ in 0..2 {
-        cli.expect_error(&format!("calls import dated.csv --replace {today} --reason fix"), "lack many of its calls")?;
+        cli.expect_error(
+            &format!("calls import dated.csv --no-opt-outs --replace {today} --reason fix"),
+            "lack many of its calls",
+        )?;
     }
     evidence(&cli, "3125559005", &["Cannot be determined: 1"])?;
     evidence(&cli, "3125559006", &["Cannot be determined: 1"])?;
     cli.write("in.csv", &format!("from,to,direction,result,time\nanonymous,3125550000,inbound,DNC,{now:.3}\n"))?;
-    cli.expect_error("calls import in.csv", "the caller's number is missing")?;
+    cli.expect_error("calls import in.csv --no-opt-outs", "the caller's number is missing")?;
     cli.dev.stop().await
 }
 
@@ -133,9 +136,9 @@ async fn a_redial_in_the_minute_of_a_request_or_a_logged_robocall_is_not_assumed
     let rows = ["9001,a,Outbound,DNC", "9001,b,Outbound,Busy", "9002,c,Robocall,Answered"];
     let rows = rows.map(|row| format!("312555{row},{minute}\n")).concat();
     cli.write("cdr.csv", &format!("to,call id,call type,result,time\n{rows}"))?;
-    let wrong = import_id(&cli.run("calls import cdr.csv --time-zone Asia/Tokyo -o json")?)?;
+    let wrong = import_id(&cli.run("calls import cdr.csv --no-opt-outs --time-zone Asia/Tokyo -o json")?)?;
     cli.run(&format!(
-        "calls import cdr.csv --time-zone UTC --set technology=manual --replace {wrong} --reason wrong~zone"
+        "calls import cdr.csv --no-opt-outs --time-zone UTC --set technology=manual --replace {wrong} --reason wrong~zone"
     ))?;
     evidence(&cli, "3125559001", &["CLEAR and scrubbed: 1", "Cannot be determined: 1", "within 14 days: 1"])?;
     evidence(&cli, "3125559002", &["Cannot be determined: 1", "NOT UNDERSTOOD"])?;
@@ -149,7 +152,7 @@ async fn requests_in_customer_files_and_dispositions_sent_by_api_count_until_the
     let send = async |called_at: String, disposition: &str| {
         let (phone_number, disposition) = ("3125559001".into(), disposition.into());
         let calls = vec![v1::MadeCall { phone_number, called_at, disposition, ..Default::default() }];
-        client.report_calls(v1::ReportCallsRequest { calls }).await
+        client.report_call_log(v1::ReportCallLogRequest { calls, no_opt_outs: true, ..Default::default() }).await
     };
     let is_honored = || Ok::<_, anyhow::Error>(states(&report(&cli)?)[2] == "met");
     cli.run("check 3125559001")?;
@@ -169,7 +172,8 @@ async fn requests_in_customer_files_and_dispositions_sent_by_api_count_until_the
 
     let rows = format!("3125559002,{0},Yes\n3125559003,{0},Yes\n3125559004,{0},No\n", days_ago(9));
     cli.write("customers.csv", &format!("Phone,Purchase Date,Do Not Call\n{rows}"))?;
-    let import = import_id(&cli.run("exempt import customers.csv --source crm --granted-by kim -o json")?)?;
+    let import =
+        import_id(&cli.run("exempt import customers.csv --no-opt-outs --source crm --granted-by kim -o json")?)?;
     assert_eq!(report(&cli)?["opt_outs"]["not_entered"], 2);
     cli.run("suppress add 3125559002 --reason asked --added-by kim")?;
     ensure!(!is_honored()? && report(&cli)?["opt_outs"]["not_entered"] == 1);
@@ -244,7 +248,7 @@ async fn a_lead_files_own_mark_puts_a_later_call_in_doubt_whether_or_not_it_was_
     let cli = DevCli::start().await?;
     cli.run("policy set --hours off")?;
     for (line, options) in [(1, ""), (2, " --apply-do-not-call")] {
-        cli.write("leads.csv", &format!("Phone,Do Not Call\n312555900{line},true\n3125559003,false\n"))?;
+        cli.write("leads.csv", &format!("Phone,Status\n312555900{line},Do Not Call\n3125559003,New\n"))?;
         cli.run(&format!("scrub leads.csv --out o{line}{options}"))?;
     }
     let rows = [1, 2, 3].map(|line| format!("312555900{line},{:.3}\n", Timestamp::now())).concat();

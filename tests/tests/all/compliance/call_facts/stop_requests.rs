@@ -6,7 +6,7 @@ use dnc_tests::dev_cli::DevCli;
 use dnc_tests::ordinary::days_ago;
 use jiff::Timestamp;
 
-use super::{LISTED, import_id, report, states};
+use super::{LISTED, calls, import_id, report, states};
 
 const ASKED: &str = "3125559001";
 const OTHER: &str = "3125559002";
@@ -61,7 +61,10 @@ async fn only_a_later_opt_in_outranks_a_reported_request() -> Result<()> {
     assert_eq!(client.report_calls(request.clone()).await?.opt_outs, 2);
     cli.check(&format!("{ASKED} {OTHER}"), "listed")?;
     cli.run(&format!("suppress remove {ASKED} --reason cleanup"))?;
-    cli.expect_error(&format!("suppress remove {OTHER} --reason form --opted-in-at {}", days_ago(7)), "opted out")?;
+    cli.expect_error(
+        &format!("suppress remove {OTHER} --reason form --opted-in-at {}", days_ago(8)),
+        "not later than",
+    )?;
     cli.run(&format!("suppress remove {OTHER} --reason form --opted-in-at {}", days_ago(2)))?;
 
     let response = client.report_calls(request).await?;
@@ -105,5 +108,53 @@ async fn a_do_not_call_column_blocks_a_customer_and_a_lead() -> Result<()> {
     cli.run("scrub leads.csv --out o")?;
     let clean = std::fs::read_to_string(cli.directory.path().join("o/clean.csv"))?;
     assert_eq!(clean, format!("Phone,Do Not Call\n{LISTED},false\n"));
+    cli.dev.stop().await
+}
+
+#[tokio::test]
+async fn an_inbound_request_reaches_the_caller_whichever_column_has_that_number() -> Result<()> {
+    let (cli, own, now) = (start().await?, "3125558000", Timestamp::now());
+    let rows = [
+        ("Outbound", own, "3125559009", "Busy"),
+        ("Inbound", ASKED, own, "DNC"),
+        ("Inbound", own, OTHER, "DNC"),
+        ("Inbound", "3125559003", "3125558001", "DNC"),
+    ];
+    let rows =
+        rows.map(|(direction, caller, phone, result)| format!("{now:.3},{direction},{caller},{phone},{result}\n"));
+    cli.write("cdr.csv", &format!("Call Start,Direction,Caller ID,Phone Number,Disposition\n{}", rows.concat()))?;
+    cli.expect_output("calls import cdr.csv", "on lines 3, 4, 5")?;
+    cli.check(&format!("{ASKED} {OTHER} 3125559003"), "listed")?;
+    cli.check(own, "clear")?;
+    cli.dev.stop().await
+}
+
+#[tokio::test]
+async fn a_box_that_is_ticked_between_two_exports_adds_one_opt_out_and_leaves_earlier_calls_lawful() -> Result<()> {
+    let cli = start().await?;
+    let export = |flag: &str| {
+        let rows = format!("{ASKED},{0},{flag}\n{OTHER},{0},{flag}\n3125559003,{0},false\n", days_ago(9));
+        cli.write("customers.csv", &format!("Phone,Purchase Date,Do Not Call\n{rows}"))?;
+        cli.run("exempt import customers.csv --source crm --granted-by crm --replace --force")
+    };
+    let call = |number: &str| {
+        cli.run(&format!("check {number}"))?;
+        cli.write("cdr.csv", &format!("phone,time\n{number},{:.3}\n", Timestamp::now()))?;
+        cli.run("calls import cdr.csv")
+    };
+    call(ASKED)?;
+    export("false")?;
+    call(OTHER)?;
+    export("true")?;
+    assert_eq!(calls(&report(&cli)?, "first_undetermined", "reasons"), serde_json::json!({ "02": "request_date" }));
+    cli.run(&format!("suppress add {LISTED} --reason asked --added-by kim --requested-at {}", days_ago(5)))?;
+    for age_days in [3, 2] {
+        let row = format!("{LISTED},{},true,{}", days_ago(9), days_ago(age_days));
+        cli.write("synced.csv", &format!("Phone,Purchase Date,Do Not Call,Last Modified Date\n{row}\n"))?;
+        cli.run("exempt import synced.csv --source synced --granted-by crm")?;
+    }
+    assert_eq!(cli.run("suppress export --format csv")?.matches(LISTED).count(), 1);
+    cli.run(&format!("suppress remove {OTHER} --reason form --opted-in-at {}", days_ago(0)))?;
+    cli.check(OTHER, "clear")?;
     cli.dev.stop().await
 }
