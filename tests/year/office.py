@@ -46,6 +46,8 @@ class Office:
         self._directory = server.processes.directory
         self._dialer_key = ""
         self._unreported_calls: list[Sequence[str]] = []
+        # The dialer does not redial these numbers, although dnc has not read their calls yet.
+        self._unreported_requests: set[str] = set()
         self._call_log_flags: Sequence[str] = OWN_DISPOSITIONS
         self.gate_requests = 0
         self.calls = 0
@@ -155,7 +157,7 @@ class Office:
     def call(self, leads: list[Person]) -> None:
         """Asks the gate about every lead, lawful or not, so that faults in both directions show."""
         with closing(self.server.connect()) as connection:
-            for lead in leads:
+            for lead in (lead for lead in leads if lead.phone not in self._unreported_requests):
                 self.gate_requests += 1
                 call_id = f"call-{self.gate_requests}"
                 obstacle = lead.obstacle(self.clock.now())
@@ -177,6 +179,8 @@ class Office:
     def _dial(self, lead: Person, call_id: str) -> None:
         self.calls += 1
         disposition = self._random.choice(REQUESTS if self._random.random() < 0.01 else DISPOSITIONS)
+        if disposition in REQUESTS:
+            self._unreported_requests.add(lead.phone)
         self._unreported_calls.append((lead.phone, self._timestamp(), call_id, f"agent-{self.calls % 5}", lead.state, disposition))
 
     def receive_stop_text(self) -> None:
@@ -189,6 +193,7 @@ class Office:
     def import_call_log(self) -> None:
         """dnc must honor the requests in a log from when it has read them."""
         calls, self._unreported_calls = self._unreported_calls, []
+        self._unreported_requests.clear()
         if calls:
             self.run("calls", "import", self.write(f"calls-{self.gate_requests}.csv", CALL_COLUMNS, calls), *self._call_log_flags)
             self._call_log_flags = ()

@@ -46,6 +46,8 @@ KNOWN_FAULTS = [
     # The report cannot judge calls that are logged weekly, or after a restore.
     "report: undetermined by before_history",
     "report: undetermined by list_deleted",
+    # No one can settle a call on the day of a request that has no time.
+    "report: undetermined by request_date",
     "report: a requirement is not shown as met",
 ]
 

@@ -7,7 +7,7 @@ use dnc_api::upload::UploadedFile;
 use dnc_core::base::failure::InvalidField;
 use dnc_core::base::ids::RequestId;
 use dnc_core::shard::job::OPT_OUTS_COUNT;
-use dnc_diagnostic::{Diagnose, Diagnostic, ToParam, reason};
+use dnc_diagnostic::{Diagnose, Diagnostic, Param, ToParam, reason};
 use dnc_files::{ReadAs, RejectTable};
 use dnc_imports::upload::describe;
 use dnc_proto::v1::{self, ReportCallLogRequest, ReportCallsResponse, UploadColumn, UploadLine, UploadResult};
@@ -120,7 +120,7 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
             (total.repeated, total.changed) = (0, 0);
         }
         // The same file with the same options differs only by the dispositions that were explained since.
-        let id = result.import_id.to_param();
+        let id = Param { value: Some(result.import_id.to_param()) };
         if diagnostics.iter().any(|note| note.code == "call_log_imported_before" && note.params.get("id") == Some(&id))
         {
             total.repeated += std::mem::take(&mut total.changed);

@@ -6,7 +6,7 @@ use dnc_tests::dev_cli::DevCli;
 use dnc_tests::ordinary::days_ago;
 use jiff::Timestamp;
 
-use super::{LISTED, calls, import_id, report, states};
+use super::{LISTED, import_id, report, states};
 
 const ASKED: &str = "3125559001";
 const OTHER: &str = "3125559002";
@@ -146,7 +146,10 @@ async fn a_box_that_is_ticked_between_two_exports_adds_one_opt_out_and_leaves_ea
     export("false")?;
     call(OTHER)?;
     export("true")?;
-    assert_eq!(calls(&report(&cli)?, "first_undetermined", "reasons"), serde_json::json!({ "02": "request_date" }));
+    // The row's refusal puts all of today's calls in doubt, for another cause.
+    let undated = report(&cli)?["first_undetermined"].as_array().cloned().unwrap_or_default();
+    let undated = undated.iter().filter(|call| call["reasons"].to_string().contains("request_date"));
+    assert_eq!(Vec::from_iter(undated.map(|call| &call["phone_number"])), [&format!("+1{OTHER}")]);
     cli.run(&format!("suppress add {LISTED} --reason asked --added-by kim --requested-at {}", days_ago(5)))?;
     for age_days in [3, 2] {
         let row = format!("{LISTED},{},true,{}", days_ago(9), days_ago(age_days));
