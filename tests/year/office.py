@@ -59,6 +59,8 @@ class Office:
 
     def fault(self, kind: str, example: str) -> None:
         self.faults[kind].append(f"{self.clock.now():%a %F %R}: {example}")
+        if len(self.faults[kind]) == 1:
+            print(f"first {kind}: {self.faults[kind][0][:1000]}", flush=True)
 
     def run(self, *arguments: str) -> None:
         """Runs a routine command, which should succeed without a warning."""

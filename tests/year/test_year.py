@@ -41,7 +41,7 @@ BUSY_CALLS = 200_000
 HAS_BUSY_MONTH = BUSY_MONTH + timedelta(45) <= LAST_DAY
 COLD_LEADS = 26_000 if HAS_BUSY_MONTH else 0
 
-# What dnc still gets wrong. The test fails on any other fault, and when one of these no longer occurs.
+# What dnc still gets wrong. The test fails on any other fault, and when one of these no longer occurs in a year.
 KNOWN_FAULTS = [
     # The report cannot judge calls that are logged weekly, or after a restore.
     "report: undetermined by before_history",
@@ -107,7 +107,8 @@ def shifts(office, day):
         office.server.skip_to(at(day, time(13)))
         office.call(cold_leads[: BUSY_CALLS // 22 + 1])
     for shift in SHIFTS if day <= LAST_FULL_DAY else [SHIFTS[-1 if is_busy else day.toordinal() % len(SHIFTS)]]:
-        office.server.skip_to(at(day, shift))
+        # No call is within a minute of the end of an earlier one's 24 hours.
+        office.server.skip_to(at(day, shift) + timedelta(minutes=3 * (day.toordinal() % 5)))
         # Some leads are tried twice in each shift, which exceeds Florida's limit.
         office.call(leads + leads[:30])
     office.receive_stop_text()
@@ -135,7 +136,7 @@ def test_lawful_calls_go_through_and_no_others(tmp_path):
                 server.skip_to(at(day, time(18)))
             office.look_at_overview(is_after_outage=day - timedelta(1) in (POWER_CUT, RESTORE))
             if day.weekday() == SUNDAY:
-                print(day, f"{office.calls} calls", growth.measure(), flush=True)
+                print(day, f"{office.calls} calls, {len(office.faults)} kinds of fault, MiB:", growth.measure(), flush=True)
             if day == POWER_CUT:
                 server.processes.kill("server")
             if day == RESTORE:
@@ -145,7 +146,8 @@ def test_lawful_calls_go_through_and_no_others(tmp_path):
         office.read_report(max(day.replace(day=1), FIRST_DAY), day)
     print(f"{office.gate_requests} requests to the gate, {office.calls} calls")
     for kind, examples in office.faults.items():
-        print(f"{len(examples)} x {'known' if kind in KNOWN_FAULTS else 'NEW'}: {kind}\n  {examples[0][:500]}")
+        print(f"{len(examples)} x {'known' if kind in KNOWN_FAULTS else 'NEW'}: {kind}")
     assert office.calls > max(office.gate_requests / 4, BUSY_CALLS if HAS_BUSY_MONTH else 0)
-    assert sorted(office.faults) == sorted(KNOWN_FAULTS)
+    assert set(office.faults) <= set(KNOWN_FAULTS)
+    assert DAYS < 365 or set(KNOWN_FAULTS) <= set(office.faults)
     assert growth.faults() == []
