@@ -27,12 +27,14 @@ def size_on_disk(directory: Path) -> int:
 class Growth:
     def __init__(self, server: Server, backup_location: Path) -> None:
         self._server = server
-        self._directories = {"data": server.data, "backups": backup_location / "backups", "audit": backup_location / "audit"}
+        [own] = backup_location.iterdir()
+        self._directories = {"data": server.data, "backups": own / "backups", "audit": own / "audit"}
         self._weeks: list[dict[str, float]] = []
 
     def measure(self) -> dict[str, float]:
         """Returns the sizes in MiB."""
         sizes = {"memory": self._server.memory_bytes()} | {name: size_on_disk(path) for name, path in self._directories.items()}
+        assert all(sizes.values()), sizes
         self._weeks.append({name: round(size / MIB, 1) for name, size in sizes.items()})
         return self._weeks[-1]
 

@@ -189,6 +189,7 @@ pub fn print_notes(notes: &[Diagnostic]) {
             "file_layout" => output::note(format_args!("read as: {note}")),
             // An ordinary nightly file has these.
             "relationships_lapsed"
+            | "rows_expired"
             | "exemptions_ended"
             | "consent_refused"
             | "do_not_call_entered"

@@ -15,8 +15,8 @@ use crate::policy::RelationshipMonths;
 pub const DISCONNECTED_REASON: &str = "the number was disconnected, and may belong to another person";
 /// The RND has new data from this day of each month.
 const REFRESH_DAY: i8 = 16;
-/// An older query may have been about an earlier customer.
-const RECENT_QUERY_MONTHS: i8 = 18;
+/// An older purchase or query may have been an earlier customer's.
+const RECENT_MONTHS: i8 = 18;
 /// A disconnected number is not reassigned sooner (47 CFR 52.15(f)).
 pub const AGING_DAYS: i8 = 45;
 /// More than 5 years of monthly answers.
@@ -127,32 +127,50 @@ impl AnswerLog {
 
     /// The date of the latest disconnection, unless someone has since confirmed the owner for a purchase on `day`.
     pub fn unconfirmed_since(&self, day: Date) -> Option<Date> {
-        let since = self.disconnected_since()?;
-        let known_on = self.0.iter().find(|answer| answer.disconnected_since() == Some(since))?.answered_on;
-        let confirms = |answer: &ReassignedAnswer| {
-            answer.kind == AnswerKind::NewOwner
-                && !answer.is_undone
-                && answer.answered_on >= known_on
-                && (since < answer.since && answer.since <= day)
+        self.disconnected_since().filter(|_| self.new_owner_since().is_none_or(|since| day < since))
+    }
+
+    /// The last day on which the former owner is known to have had the number.
+    pub fn former_owner_until(&self) -> Option<Date> {
+        let disconnection = self.disconnection()?;
+        let is_earlier_no = |answer: &&ReassignedAnswer| {
+            answer.kind == AnswerKind::No
+                && answer.since <= disconnection.since
+                && answer.answered_on < disconnection.answered_on
         };
-        (!self.0.iter().any(confirms)).then_some(since)
+        Some(self.valid().filter(is_earlier_no).map(|answer| answer.answered_on).fold(disconnection.since, Date::max))
+    }
+
+    /// The date in the last confirmation of a new owner, if it came after the latest disconnection.
+    fn new_owner_since(&self) -> Option<Date> {
+        let (disconnection, last) =
+            (self.disconnection()?, self.valid().rfind(|answer| answer.kind == AnswerKind::NewOwner)?);
+        (last.answered_on >= disconnection.answered_on && last.since > disconnection.since).then_some(last.since)
+    }
+
+    /// The first answer that has the date of the latest disconnection.
+    fn disconnection(&self) -> Option<&ReassignedAnswer> {
+        let since = self.disconnected_since()?;
+        self.0.iter().find(|answer| answer.disconnected_since() == Some(since))
+    }
+
+    fn valid(&self) -> impl DoubleEndedIterator<Item = &ReassignedAnswer> {
+        self.0.iter().filter(|answer| !answer.is_undone)
     }
 
     /// Whether the tenant's own query showed a disconnection.
     pub fn has_yes(&self) -> bool {
-        self.0.iter().any(|answer| answer.kind == AnswerKind::Yes && !answer.is_undone)
+        self.valid().any(|answer| answer.kind == AnswerKind::Yes)
     }
 
     /// The date to ask about for a purchase. Automatic payments continue after a disconnection, and a query of the latest
-    /// one would miss it. So the date of the recent queries is asked again.
-    pub fn date_to_ask(&self, purchased_on: Date, today: Date) -> Date {
-        let recent = self.0.iter().filter(|answer| {
-            answer.kind == AnswerKind::No
-                && !answer.is_undone
-                && Some(answer.since) > self.disconnected_since()
-                && today <= answer.answered_on.saturating_add(RECENT_QUERY_MONTHS.months())
-        });
-        recent.map(|answer| answer.since).fold(purchased_on, Date::min)
+    /// one would miss it. So the current owner's earliest recent date is asked, among the `earlier` purchases and queries.
+    pub fn date_to_ask(&self, purchased_on: Date, earlier: impl Iterator<Item = Date>, today: Date) -> Date {
+        let (recent, disconnected, confirmed) =
+            (today.saturating_sub(RECENT_MONTHS.months()), self.disconnected_since(), self.new_owner_since());
+        let asked = self.valid().filter(|answer| answer.kind <= AnswerKind::NoData && answer.answered_on >= recent);
+        let dates = asked.map(|answer| answer.since).chain(earlier.filter(|day| *day >= recent));
+        dates.filter(|day| Some(*day) > disconnected && Some(*day) >= confirmed).fold(purchased_on, Date::min)
     }
 
     /// Whether the newest data has been asked about an exemption of this date. A `no` also answers for later dates.

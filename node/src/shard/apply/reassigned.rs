@@ -82,7 +82,7 @@ impl Shard {
             self.require_owned(number)?;
             let mut log = answers(&loaded.state, tenant, number)?;
             for confirmation in new.iter().filter(|answer| answer.kind == AnswerKind::NewOwner) {
-                match log.disconnected_since() {
+                match log.former_owner_until() {
                     None => return Err(ShardRejection::NotDisconnected.into()),
                     Some(day) if confirmation.since <= day => return Err(ShardRejection::Disconnected(day).into()),
                     Some(_) => {}
@@ -90,7 +90,10 @@ impl Shard {
             }
             new.retain(|answer| log.insert(*answer));
             let latest = new.iter().filter(|answer| answer.kind.ends_exemptions()).max_by_key(|answer| answer.since);
-            let exemptions = if latest.is_some() { all_exemptions(&loaded, (number, tenant))? } else { Vec::new() };
+            // A confirmation can correct an earlier one.
+            let confirmation = new.iter().find(|answer| answer.kind == AnswerKind::NewOwner);
+            let exemptions =
+                if latest.or(confirmation).is_some() { all_exemptions(&loaded, (number, tenant))? } else { Vec::new() };
             // Most numbers in a carrier's file mean nothing to the tenant, and would fill its audit log.
             let audited = new.iter().filter(|answer| answer.kind != AnswerKind::Deactivated || !exemptions.is_empty());
             let events =
@@ -98,12 +101,13 @@ impl Shard {
             edits.extend((!new.is_empty()).then(|| Edit::Answers(tenant, number, log.clone(), events.collect())));
             for (exemption, _) in exemptions.iter().filter(|(_, end)| end.is_none()) {
                 let may_be_former_owners = reject_former_owner(&log, exemption, &exemptions, rules).is_err();
-                match latest.filter(|answer| exemption.since <= answer.since || may_be_former_owners) {
+                let dated_before = latest.filter(|answer| exemption.since <= answer.since);
+                match dated_before.or(latest.or(confirmation).filter(|_| may_be_former_owners)) {
                     Some(answer) => {
                         ended += 1;
                         edits.push(Edit::End(number, exemption.clone(), disconnection(author, at_ms, answer.import)));
                     }
-                    None => kept += 1,
+                    None => kept += u64::from(latest.is_some()),
                 }
             }
         }

@@ -34,7 +34,7 @@ export const GRID_ADVICE = {
   call_notes_unread: 'After reading them, choose “Mark as read” in the Report.',
   calls_changed: 'To correct them, undo the earlier import in History.',
   rows_marked_do_not_call: 'If that column is not about calls, choose “Ignore this column” above it.',
-  do_not_call_column_unused: "To block those rows, select “Also apply opt-in, consent and status columns”.",
+  do_not_call_column_unused: 'To block those rows, select “Also apply opt-in, consent and status columns”.',
   unknown_format: choosePhones,
   phone_column_not_found: choosePhones,
   phone_column_unclear: choosePhones,

@@ -33,7 +33,15 @@ function remedies(reader, it) {
 
 /** A note or a warning about the file. @param {Reader} reader @param {Diagnostic} it */
 export const remark = (reader, it) =>
-  is(it, 'file_layout', 'call_period', 'call_requests_entered', 'calls_marked_do_not_call', 'do_not_call_entered', 'unspecified')
+  is(
+    it,
+    'file_layout',
+    'call_period',
+    'call_requests_entered',
+    'calls_marked_do_not_call',
+    'do_not_call_entered',
+    'unspecified',
+  )
     ? hint(explainedInGrid(it))
     : note('warn', explainedInGrid(it), row(remedies(reader, it)));
 

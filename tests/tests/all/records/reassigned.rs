@@ -116,7 +116,9 @@ async fn after_a_yes_only_a_new_consent_or_a_confirmed_owner_exempts_the_number(
     cli.expect_error(&confirm(NUMBERS[2], 2), "no disconnection")?;
     cli.run(&confirm(paying, 2))?;
     cli.run(import)?;
-    cli.check(paying, "clear").map(drop)
+    cli.check(paying, "clear")?;
+    cli.run(&confirm(paying, 0))?;
+    cli.check(paying, "listed").map(drop)
 }
 
 #[tokio::test]
@@ -126,12 +128,14 @@ async fn monthly_payments_do_not_hide_a_disconnection_between_two_queries() -> R
         cli.write("answers.csv", &format!("tn,dateProvided,disconnected\n{rows}"))?;
         cli.run(&format!("reassigned import answers.csv --date {}", days_ago(age_days)))
     };
-    answer(format!("{paying},{first},no\n"), 60)?;
+    answer(format!("{paying},{first},no_data\n"), 60)?;
+    cli.write("billing.csv", &format!("Phone,Purchase Date\n{unasked},{first}\n"))?;
+    cli.run("exempt import billing.csv --source billing --granted-by billing")?;
     cli.write("billing.csv", &format!("Phone,Purchase Date\n{paying},{0}\n{unasked},{0}\n", days_ago(3)))?;
     cli.run("exempt import billing.csv --source billing --granted-by billing")?;
     let files = cli.run("reassigned export --out due")?;
     let queries = std::fs::read_to_string(cli.directory.path().join(files.lines().next().context("a file")?))?;
-    assert_eq!(queries, format!("{paying},{first}\n{unasked},{}\n", days_ago(3)));
+    assert_eq!(queries, format!("{paying},{first}\n{unasked},{first}\n"));
     answer(format!("{paying},{first},yes\n{unasked},{first},yes\n"), 0)?;
     cli.check(&format!("{paying} {unasked}"), "listed").map(drop)
 }

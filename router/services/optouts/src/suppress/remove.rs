@@ -55,6 +55,8 @@ pub struct RemovalFilter {
     scope: ScopeFilter,
     /// The removal fails if the consumer opted out again since this time.
     opted_in_ms: Option<u64>,
+    /// Someone who removes one number has seen that its opt-in came last, even if both have the same day.
+    is_single: bool,
 }
 
 /// Selects the entries to remove by their scope.
@@ -99,7 +101,7 @@ impl RemovalFilter {
         let (newer, mut older): (Vec<_>, Vec<_>) = active.into_iter().partition(is_newer);
         self.scope.retain_matching(&mut older)?;
         if let Some((opted_out_ms, opted_in_ms)) = older.iter().map(last_requested_ms).max().zip(self.opted_in_ms)
-            && opted_out_ms >= opted_in_ms
+            && opted_out_ms >= if self.is_single { suppression::request_effective_ms(opted_in_ms) } else { opted_in_ms }
         {
             let [opted_out, opted_in] = [opted_out_ms, opted_in_ms].map(|ms| entry::format_time(ms)[..10].to_owned());
             return Err(Error::OptedOutSince { opted_out, opted_in });
@@ -219,12 +221,10 @@ impl Suppressions {
         let opted_in_ms = opted_in.map(|text| entry::parse_opt_in(text, now_ms())).transpose()?;
         let reason = RemovalReason { opted_in_ms, ..RemovalReason::new(request.reason, request.removed_by)? };
         let request_id = super::request_id_or_new(&request.request_id)?;
-        // Someone who removes one number has seen that the opt-in came last, even on the same day or after a nightly repeat.
-        let latest_ms =
-            opted_in_ms.map(|ms| if ms.is_multiple_of(DAY_MS) { suppression::request_effective_ms(ms) } else { ms });
         let selector = match parse_entry_ids(&request.entry_ids)? {
             entries if entries.is_empty() => EntrySelector::Matching(
-                self.removal_filter(tenant, &request.request_id, &request.scope)?.with_opt_in(latest_ms),
+                RemovalFilter { is_single: true, ..self.removal_filter(tenant, &request.request_id, &request.scope)? }
+                    .with_opt_in(opted_in_ms),
             ),
             _ if !request.scope.is_empty() => {
                 return Err(InvalidField::new("scope", "cannot be combined with entry_ids")
@@ -247,7 +247,12 @@ impl Suppressions {
     pub(super) fn removal_filter(&self, tenant: TenantId, id: &str, scope: &str) -> Result<RemovalFilter, Error> {
         let catalog = &self.cluster.snapshot().catalog;
         let cutoff_ms = removal_cutoff(id, super::request_id_or_new(id)?, now_ms(), catalog.restored.as_ref())?;
-        Ok(RemovalFilter { cutoff_ms, scope: scopes::removal_filter(catalog, tenant, scope)?, opted_in_ms: None })
+        Ok(RemovalFilter {
+            cutoff_ms,
+            scope: scopes::removal_filter(catalog, tenant, scope)?,
+            opted_in_ms: None,
+            is_single: false,
+        })
     }
 
     /// Removes the selected entries of one number.
