@@ -1,5 +1,6 @@
 """Measures the server's memory and disk once a week, and finds what keeps growing."""
 
+from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 from statistics import median
@@ -9,39 +10,49 @@ from server import Server
 MIB = 1 << 20
 # The weeks in which caches and Raft logs fill, and the busy month.
 WARM_UP_WEEKS = 12
-# The most by which the median of the last quarter of the remaining weeks may exceed that of their first, in MiB.
-LIMITS = {"memory": 32, "data": 32, "backups": 16}
+# In MiB per week. Each of the 7 backups has the history of imports. The stores also have their Raft logs, with every audit
+# record and imported file, until a log reaches its limit of 256 MiB: that is still to be fixed.
+MAX_GROWTH = {"memory": 1.0, "stores": 1.0, "backups": 1.0, "audit": 0.5}
+# RocksDB's write-ahead logs grow until they are flushed, at 256 MiB for each of the 2 stores.
+MAX_WRITE_AHEAD_MIB = 512
 
 
-def size_on_disk(directory: Path) -> int:
+def total_size(paths: Iterable[Path]) -> int:
     total = 0
-    for path in directory.rglob("*"):
+    for path in paths:
         # The server deletes files meanwhile.
         with suppress(FileNotFoundError):
-            status = path.stat()
-            # RocksDB reserves space for its logs.
-            total += min(status.st_size, status.st_blocks * 512)
+            total += path.stat().st_size
     return total
 
 
 class Growth:
     def __init__(self, server: Server, backup_location: Path) -> None:
         self._server = server
-        [own] = backup_location.iterdir()
-        self._directories = {"data": server.data, "backups": own / "backups", "audit": own / "audit"}
+        [self._location] = backup_location.iterdir()
         self._weeks: list[dict[str, float]] = []
 
     def measure(self) -> dict[str, float]:
         """Returns the sizes in MiB."""
-        sizes = {"memory": self._server.memory_bytes()} | {name: size_on_disk(path) for name, path in self._directories.items()}
-        assert all(sizes.values()), sizes
+        files = list(self._server.data.rglob("*"))
+        sizes = {
+            "memory": self._server.memory_bytes(),
+            "stores": total_size(file for file in files if file.suffix != ".log"),
+            "write-ahead": total_size(file for file in files if file.suffix == ".log"),
+            "backups": total_size((self._location / "backups").rglob("*")),
+            "audit": total_size((self._location / "audit").rglob("*")),
+        }
+        assert all(sizes.values()) and sizes["write-ahead"] < MAX_WRITE_AHEAD_MIB * MIB, sizes
         self._weeks.append({name: round(size / MIB, 1) for name, size in sizes.items()})
         return self._weeks[-1]
 
     def faults(self) -> list[str]:
+        """Compares the medians of the first and the last quarter of the weeks. A short run has too few."""
         weeks = self._weeks[WARM_UP_WEEKS:]
         quarter = len(weeks) // 4
-        if not quarter:
-            return []
-        growth = {name: median(it[name] for it in weeks[-quarter:]) - median(it[name] for it in weeks[:quarter]) for name in LIMITS}
-        return [f"{name} grew by {mib:.1f} MiB" for name, mib in growth.items() if mib > LIMITS[name]]
+        faults = []
+        for name, limit in MAX_GROWTH.items() if quarter else ():
+            first, last = (median(week[name] for week in part) for part in (weeks[:quarter], weeks[-quarter:]))
+            if (rate := (last - first) / (len(weeks) - quarter)) > limit:
+                faults.append(f"{name} grew by {rate:.2f} MiB per week")
+        return faults

@@ -31,11 +31,6 @@ def first_words(message: str) -> str:
     return " ".join(re.findall("[A-Za-z][A-Za-z'-]*", message)[:4])
 
 
-def is_reminder(problem: str, today: date) -> bool:
-    """Whether an alert asks for a state's list on the day that a new one is published."""
-    return today.month % 3 == 1 and today.day <= 2 and "expires soon" in problem
-
-
 class Office:
     def __init__(self, server: Server, clock: Clock, outside: Outside, population: Population, random: Random) -> None:
         self.server = server
@@ -251,7 +246,7 @@ class Office:
                 self.fault(f"finding {finding['code']}", finding["message"])
         while self._outside.alerts:
             for problem in re.findall("^(?:- )?(?:New|Worse): (.*)", json.loads(self._outside.alerts.pop(0))["text"], re.MULTILINE):
-                if not is_after_outage and not is_reminder(problem, self.today()) and not problem.startswith(ALERTS_FROM_SKIPS):
+                if not is_after_outage and not problem.startswith(ALERTS_FROM_SKIPS):
                     self.fault(f"alert: {first_words(problem)}", problem)
 
     def _record_request(self, person: Person, way: str, day: date) -> None:

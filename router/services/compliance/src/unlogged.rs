@@ -17,7 +17,9 @@ use tokio::time::Instant;
 use crate::ComplianceService;
 use crate::calls::history::query_history;
 use crate::period::Period;
-use crate::violations::events::{EventKind, OptOutEvent, RemovalEvent, ReportEvent, UNLOGGED, latest_request_ms};
+use crate::violations::events::{
+    AnswerEvent, EventKind, OptOutEvent, RemovalEvent, ReportEvent, UNLOGGED, latest_request_ms,
+};
 use crate::violations::facts::{ScopeHash, TextHash};
 
 const MAX_NUMBERS_PER_QUERY: usize = 2_000;
@@ -84,7 +86,7 @@ fn stored_events(history: &NumberHistory, options: &TenantOptions, reopened_ms: 
         let removal = removal.iter().map(|end| RemovalEvent { id, at_ms: end.removed_ms, is_undo: end.is_undone() });
         events.extend(removal.map(EventKind::Removal));
     }
-    events.extend(history.answers.0.iter().map(|answer| EventKind::Answer((u64::MAX, *answer).into())));
+    events.extend(history.answers.0.iter().map(|answer| EventKind::Answer(AnswerEvent(u64::MAX, *answer).into())));
     for (refusal, end) in &history.exemptions {
         if end.as_ref().is_some_and(|end| end.reason == REFUSED_REASON && !end.is_undone()) {
             let entered_ms = refusal.granted_ms;

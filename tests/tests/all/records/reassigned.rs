@@ -46,6 +46,10 @@ async fn a_yes_ends_consent_until_it_is_undone_and_other_answers_are_evidence() 
         ensure!(read(&format!("evidence-1{number}.html"))?.contains(text), "{text}");
     }
 
+    cli.write("cdr.csv", &format!("phone,time\n{no},{:.3}\n", jiff::Timestamp::now()))?;
+    cli.run("calls import cdr.csv")?;
+    cli.expect_output("report -o json", r#""calls":1"#)?;
+
     let id = output.split("imports undo ").nth(1).and_then(|rest| rest.split_whitespace().next()).context("an ID")?;
     cli.expect_output(&format!("imports undo {id} --reason mistake"), "answers taken back")?;
     cli.check(yes, "clear")?;

@@ -20,7 +20,11 @@ const READ_BUFFER_BYTES: usize = 16 << 10;
 /// The merging thread passes on this many values at a time.
 const BATCH_LENGTH: usize = if cfg!(test) { 16 } else { 2_048 };
 
-/// A value that is too large to be moved at every step of a sort.
+/// Debug builds start with a run of one value and double its length, so that even the smallest test reads values from disk.
+const FIRST_RUN_LENGTH: usize = if cfg!(debug_assertions) { 1 } else { usize::MAX };
+
+/// A value that is too large to be moved at every step of a sort. It is stored with bincode, so none of its fields may be
+/// skipped when it is serialized.
 pub trait Sortable: Ord + Serialize + DeserializeOwned + Send + 'static {
     /// The field that the order compares first.
     fn prefix(&self) -> u64;
@@ -30,6 +34,7 @@ pub trait Sortable: Ord + Serialize + DeserializeOwned + Send + 'static {
 pub struct Sorter<T> {
     directory: Arc<Path>,
     run_length: usize,
+    max_run_length: usize,
     values: Vec<T>,
     /// Writes one run while the next is collected.
     writer: Option<JoinHandle<io::Result<RunFile<T>>>>,
@@ -37,8 +42,8 @@ pub struct Sorter<T> {
 
 struct RunFile<T> {
     file: BufWriter<File>,
-    /// The offset of each run in the file.
-    offsets: Vec<u64>,
+    /// The offset of each run in the file, and its length.
+    extents: Vec<(u64, usize)>,
     /// The next run. Its memory is reused.
     values: Vec<T>,
 }
@@ -59,9 +64,10 @@ enum Run<T> {
 struct Cursor(Arc<File>, u64);
 
 impl<T: Sortable> Sorter<T> {
-    /// Keeps up to twice `run_length` values in memory.
-    pub fn new(directory: Arc<Path>, run_length: usize) -> Self {
-        Self { directory, run_length, values: Vec::new(), writer: None }
+    /// Keeps up to twice `max_run_length` values in memory.
+    pub fn new(directory: Arc<Path>, max_run_length: usize) -> Self {
+        let run_length = FIRST_RUN_LENGTH.min(max_run_length);
+        Self { directory, run_length, max_run_length, values: Vec::new(), writer: None }
     }
 
     pub fn push(&mut self, value: T) -> io::Result<()> {
@@ -73,10 +79,11 @@ impl<T: Sortable> Sorter<T> {
             Some(runs) => runs,
             None => {
                 let file = BufWriter::with_capacity(1 << 20, tempfile::tempfile_in(&self.directory)?);
-                RunFile { file, offsets: Vec::new(), values: Vec::with_capacity(self.run_length) }
+                RunFile { file, extents: Vec::new(), values: Vec::with_capacity(self.run_length) }
             }
         };
         std::mem::swap(&mut runs.values, &mut self.values);
+        self.run_length = (self.run_length * 2).min(self.max_run_length);
         self.writer = Some(thread::Builder::new().spawn(|| runs.write_run())?);
         Ok(())
     }
@@ -91,12 +98,10 @@ impl<T: Sortable> Sorter<T> {
     pub fn finish(mut self) -> io::Result<SortedValues<T>> {
         self.values.sort_unstable();
         let (written, mut runs) = (self.wait_for_writer()?, vec![Run::Memory(self.values.into_iter())]);
-        if let Some(RunFile { file, offsets, .. }) = written {
+        if let Some(RunFile { file, extents, .. }) = written {
             let file = Arc::new(file.into_inner().map_err(io::IntoInnerError::into_error)?);
             let reader = |start| BufReader::with_capacity(READ_BUFFER_BYTES, Cursor(Arc::clone(&file), start));
-            runs.extend(
-                offsets.into_iter().map(|start| Run::Disk { reader: reader(start), remaining: self.run_length }),
-            );
+            runs.extend(extents.into_iter().map(|(start, remaining)| Run::Disk { reader: reader(start), remaining }));
         }
         let mut heads = BinaryHeap::new();
         for (index, run) in runs.iter_mut().enumerate() {
@@ -108,7 +113,7 @@ impl<T: Sortable> Sorter<T> {
 
 impl<T: Sortable> RunFile<T> {
     fn write_run(mut self) -> io::Result<Self> {
-        self.offsets.push(self.file.stream_position()?);
+        self.extents.push((self.file.stream_position()?, self.values.len()));
         let mut order = Vec::from_iter(self.values.iter().map(|value| (value.prefix(), value)));
         order.sort_unstable();
         for (_, value) in order {

@@ -7,8 +7,8 @@ use dnc_audit::convert::{self, detail_ms};
 use dnc_clock::HOUR_MS;
 use dnc_core::base::ids::RequestId;
 use dnc_core::catalog::Catalog;
-use dnc_core::optouts::suppression::PREVIOUS_IMPORT_FIELD;
-use dnc_core::optouts::suppression::request_effective_ms;
+use dnc_core::optouts::reassigned::{AnswerKind, ReassignedAnswer};
+use dnc_core::optouts::suppression::{PREVIOUS_IMPORT_FIELD, request_effective_ms};
 use dnc_core::registry::RegistryKind;
 use dnc_proof::block::Block;
 use dnc_proof::entry::RecordKind;
@@ -52,8 +52,22 @@ pub enum EventKind {
     WrongNumber(Box<WrongNumberEvent>),
     /// A lead file that was scrubbed had the number marked as do-not-call.
     LeadMark,
-    /// An answer about the number's reassignment, and when it was entered.
-    Answer(Box<(u64, dnc_core::optouts::reassigned::ReassignedAnswer)>),
+    Answer(Box<AnswerEvent>),
+}
+
+/// An answer about the number's reassignment, and when it was entered.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct AnswerEvent(pub u64, #[serde(with = "AllAnswerFields")] pub ReassignedAnswer);
+
+/// The stored form of an answer omits default values, which bincode cannot read.
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "ReassignedAnswer")]
+struct AllAnswerFields {
+    answered_on: Date,
+    since: Date,
+    kind: AnswerKind,
+    import: Option<RequestId>,
+    is_undone: bool,
 }
 
 /// A call that reached someone other than the customer.
@@ -408,9 +422,9 @@ impl EventKind {
                 }
                 .into(),
             ),
-            convert::REASSIGNED_ANSWER => {
-                Self::Answer((entered_ms, super::reassigned::parse_answer(|name| outcome.detail(name))?).into())
-            }
+            convert::REASSIGNED_ANSWER => Self::Answer(
+                AnswerEvent(entered_ms, super::reassigned::parse_answer(|name| outcome.detail(name))?).into(),
+            ),
             convert::REFUSAL_UNDONE => Self::Removal(RemovalEvent { id, at_ms: 0, is_undo: true }),
             _ => return None,
         })

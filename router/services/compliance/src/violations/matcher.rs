@@ -189,7 +189,7 @@ impl<'a> Matcher<'a> {
             EventKind::Removal(removal) if records.removals.contains(&removal) => {}
             EventKind::Removal(removal) => records.removals.push(removal),
             EventKind::WithdrawnCall(at_ms, call) => self.withdrawn.insert(at_ms, record, *call),
-            EventKind::Answer(answer) => records.answers.push(*answer),
+            EventKind::Answer(answer) => records.answers.push((answer.0, answer.1)),
             EventKind::Call(call) => self.add_report(at_ms, record, call),
             EventKind::Check(event) => {
                 records.checks.drain(..records.checks.len().saturating_sub(MAX_RECENT - 1));

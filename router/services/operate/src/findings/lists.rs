@@ -24,6 +24,8 @@ use super::Severity::{Critical, Info, Warning};
 use super::{Finding, FindingInputs, format_days};
 
 const MIN_QUARTER_DAYS: u16 = 90;
+/// The time of day in UTC before which no state office has published that day's list.
+const US_MORNING_MS: u64 = 12 * dnc_clock::HOUR_MS;
 
 /// Returns the findings for the registries that `tenant` uses, or for all registries if it is `None`.
 pub fn all(inputs: &FindingInputs<'_>, tenant: Option<TenantId>) -> Vec<Finding> {
@@ -130,7 +132,7 @@ fn expiry_findings(
         let when =
             if days_left == 0 { "at the end of today (UTC)".into() } else { format!("in {}", format_days(days_left)) };
         let message = format!("the list in registry {name} expires {when}: {numbers} will be UNKNOWN");
-        let severity = if awaits_next_quarter(registry, &content.coverage, inputs.today) { Info } else { Warning };
+        let severity = if awaits_next_quarter(registry, &content.coverage, inputs.now_ms) { Info } else { Warning };
         // Reference: The registry's list expires soon; load a newer one.
         Finding::new(severity, reason!("list_expiring", registry = name, days_left, areas), message, fix)
     });
@@ -138,7 +140,8 @@ fn expiry_findings(
 }
 
 /// Whether a state's quarterly list is the current quarter's, so that there is no newer one to load yet.
-fn awaits_next_quarter(registry: &Registry, coverage: &Coverage, today: Date) -> bool {
+fn awaits_next_quarter(registry: &Registry, coverage: &Coverage, now_ms: u64) -> bool {
+    let today = dnc_clock::utc_date(now_ms.saturating_sub(US_MORNING_MS));
     let quarter = |day: Date| (day.year(), (day.month() + 2) / 3);
     let limit = registry.settings.age_limit();
     let lasts = |source: &SourceFile| {

@@ -92,8 +92,10 @@ fn a_quarterly_list_warns_only_once_a_newer_one_can_exist() {
         last_change: None,
     };
     content.coverage = Coverage::Everywhere(source);
-    for (today, expected) in [(date(2027, 3, 31), "info list_expiring"), (date(2027, 4, 1), "warning list_expiring")] {
-        let codes = codes(&FindingInputs { today, ..inputs(&catalog, &backup) }, None, Role::Admin);
+    for (hour, expected) in [(11, "info list_expiring"), (12, "warning list_expiring")] {
+        let today = date(2027, 4, 1);
+        let now_ms = dnc_audit::convert::midnight_ms(today) + hour * dnc_clock::HOUR_MS;
+        let codes = codes(&FindingInputs { today, now_ms, ..inputs(&catalog, &backup) }, None, Role::Admin);
         assert!(codes.iter().any(|code| code == expected), "{codes:?}");
     }
 }
