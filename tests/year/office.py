@@ -231,10 +231,11 @@ class Office:
             self.fault("report: fails", done.stderr)
             return
         audit = json.loads(done.stdout)["audit"]
+        print(f"report from {start}: {audit['calls']} calls", audit["undetermined_by_cause"], [item["state"] for item in audit["safe_harbor"]])
         for kind, count in audit["violations_by_kind"].items():
             self.fault(f"report: violation {kind}", f"{count} calls")
-        for cause, count in audit["undetermined_by_cause"].items():
-            self.fault(f"report: undetermined by {cause}", f"{count} calls")
+        if audit["undetermined"]:
+            self.fault("report: undetermined calls", str(audit["undetermined_by_cause"]))
         for item in audit["safe_harbor"]:
             if item["state"] != "met":
                 self.fault("report: a requirement is not shown as met", str(item))

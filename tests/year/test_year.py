@@ -43,11 +43,9 @@ COLD_LEADS = 26_000 if HAS_BUSY_MONTH else 0
 
 # What dnc still gets wrong. The test fails on any other fault, and when one of these no longer occurs in a year.
 KNOWN_FAULTS = [
-    # The report cannot judge calls that are logged weekly, or after a restore.
-    "report: undetermined by before_history",
-    "report: undetermined by list_deleted",
-    # No one can settle a call on the day of a request that has no time.
-    "report: undetermined by request_date",
+    # No one can settle a call on the day of a request that has no time, or one from before a restore or a reassignment.
+    "report: undetermined calls",
+    # Those calls keep requirements from being met, and so do the power cut and the restore in March.
     "report: a requirement is not shown as met",
 ]
 

@@ -1458,6 +1458,7 @@ declare namespace Api {
     dismissed_requests?: number;
     entered_late?: number;
     honoured_within_ms: number;
+    migrated?: number;
     not_entered?: number;
     removed: number;
   }

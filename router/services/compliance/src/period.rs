@@ -20,7 +20,7 @@ use jiff::civil::Date;
 use crate::ComplianceService;
 use crate::violations::corrections::Corrections;
 use crate::violations::number_records::CheckGap;
-use crate::violations::{CHECK_VALIDITY_MS, MAX_SPREAD_MS, UndeterminedCause, events};
+use crate::violations::{CHECK_VALIDITY_MS, MAX_SPREAD_MS, OpenRequest, ReportItem, UndeterminedCause, events};
 
 /// The log's first entry is dated up to this long after recording starts.
 const OPENING_DELAY_MS: u64 = 1_000;
@@ -31,6 +31,8 @@ pub struct LogCoverage {
     pub start_ms: u64,
     /// The periods in which the cluster or its predecessor ran without this log.
     pub unlogged: Vec<[u64; 2]>,
+    /// When the tenant was created, or 0 if the log does not show that.
+    pub created_ms: u64,
 }
 
 pub struct Period {
@@ -59,12 +61,22 @@ impl LogCoverage {
         // A take-over by another cluster has its own gap in the log.
         let reopenings = openings.windows(2).filter(|pair| pair[0].cluster == pair[1].cluster);
         let closures = reopenings.filter_map(|pair| Some([pair[1].previous_at?, pair[1].at].map(millis)));
-        Self { start_ms, unlogged: ran_before.then_some([0, start_ms]).into_iter().chain(closures).collect() }
+        let created_ms = if ran_before { 0 } else { start_ms };
+        Self {
+            start_ms,
+            created_ms,
+            unlogged: ran_before.then_some([0, start_ms]).into_iter().chain(closures).collect(),
+        }
     }
 
     /// Whether the system ran before this log. Requests of that time that never became opt-outs are then unknown.
     pub fn lacks_start(&self) -> bool {
         self.unlogged.iter().any(|[from_ms, _]| *from_ms == 0)
+    }
+
+    /// Whether a request dates from before the tenant existed, and so came from an earlier system. Midnight stands for a day.
+    pub fn is_migrated(&self, requested_ms: u64) -> bool {
+        requested_ms + if requested_ms.is_multiple_of(DAY_MS) { DAY_MS } else { 1 } <= self.created_ms
     }
 
     /// When the log was last opened again after it had been closed.
@@ -96,6 +108,7 @@ impl ComplianceService {
             LogCoverage::new(inventory.openings(), &self.cluster.snapshot().catalog, dnc_clock::now_ms());
         // The log has nothing about a company from before its tenant existed.
         coverage.start_ms = coverage.start_ms.max(created_ms);
+        coverage.created_ms = coverage.created_ms.max(created_ms);
         coverage.unlogged.retain(|[_, until_ms]| *until_ms > created_ms);
         #[cfg(test)]
         let coverage = self.coverage.clone().unwrap_or(coverage);
@@ -160,6 +173,12 @@ impl Period {
             .filter_map(|(at_ms, outcome)| Some((at_ms, outcome.details.get("recording")?)));
         self.recording.extend(settings.map(|(at_ms, recording)| (at_ms, recording == RecordingMode::Off.as_str())));
         self.corrections.add_changes((name, block), outcomes, &self.times);
+    }
+
+    /// Whether an item counts in this period. A request from an earlier system is not late once it has its opt-out.
+    pub fn includes(&self, item: &ReportItem) -> bool {
+        let is_migrated = matches!(item, ReportItem::RequestNotEntered(OpenRequest { times: [at_ms, entered_ms], .. }) if *entered_ms < u64::MAX && self.coverage.is_migrated(*at_ms));
+        item.is_within(&self.times) && !is_migrated
     }
 
     pub fn add_omissions(&mut self, kind: RecordKind, omissions: &Omissions) {

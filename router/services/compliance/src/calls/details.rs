@@ -67,6 +67,10 @@ pub const ATTEMPT_LIMITS: &str = "attempt_limits";
 /// With the limits, the states that presume residence from the area code, or `none`.
 pub const PRESUMING_STATES: &str = "presuming_states";
 pub const CASES: &str = "cases";
+/// If lists of the call's time were deleted: the cases if the number was on none of them, and on the official ones.
+pub const ASSUMED_CASES: [&str; 2] = ["cases_if_unlisted", "cases_if_listed"];
+/// In those cases, the names of the lists that they need a check to have used.
+pub const LISTS: &str = "lists";
 
 // Details of a call, and of each of its cases.
 pub const VERDICT: &str = "verdict_at_call";

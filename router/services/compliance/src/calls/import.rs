@@ -345,7 +345,9 @@ fn notes(total: &ReportCallsResponse, unread: u64, inbound: u64) -> Vec<Diagnost
         .into_iter()
         .filter(|(count, ..)| *count > 0)
         .map(|(count, reason, text)| reason.message(format!("{text}: {count}")));
-    let undetermined = total.undetermined.iter().map(|(cause, count)| {
+    // With daily lists, that is so for most calls of a weekly log, and the report uses their checks.
+    let undetermined = total.undetermined.iter().filter(|(cause, _)| *cause != UndeterminedCause::ListDeleted.as_str());
+    let undetermined = undetermined.map(|(cause, count)| {
         let reason = UndeterminedCause::parse(cause).map_or(cause.as_str(), |parsed| parsed.explanation());
         // Reference: Some calls cannot be evaluated, for the cause in `doubt`.
         reason!("calls_undetermined", count, doubt = cause).message(format!(

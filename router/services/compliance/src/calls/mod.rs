@@ -16,6 +16,7 @@ mod policy;
 mod record;
 mod replacement;
 mod requests;
+mod stand_in;
 pub mod verdict;
 
 use std::collections::BTreeMap;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use dnc_audit::convert::{self, policy};
-use dnc_core::base::ids::RequestId;
+use dnc_core::base::ids::{RegistryId, RequestId};
 use dnc_core::base::release::LEVEL_5;
 use dnc_core::base::scope_name;
 use dnc_core::catalog::history::{Epoch, MAX_SKEW_MS, PastView, Timeline};
@@ -29,7 +29,9 @@ use super::details::*;
 use super::hints::Hints;
 use super::history::CallHistory;
 use super::policy::{CallPolicyEvaluator, CallPolicyResults};
+use super::stand_in::with_empty_lists;
 use crate::violations::UndeterminedCause;
+use crate::violations::events::list_names;
 
 /// Limits the brands, and the campaigns, that get a case of their own. The result for further ones is undetermined.
 const MAX_NAMES: usize = 5;
@@ -68,6 +70,8 @@ struct MomentVerdict {
     own: CaseVerdict,
     /// Empty if no name makes a difference.
     cases: Vec<CaseVerdict>,
+    /// See [`ASSUMED_CASES`].
+    assumed: [Vec<CaseVerdict>; 2],
     defaults: CallProfile,
     states: StateSet,
     brand_generation: Option<u8>,
@@ -91,6 +95,8 @@ struct EpochEvaluator<'a> {
     policies: Option<CallPolicyEvaluator<'a>>,
     /// If not, the view is the current one, and only opt-outs count.
     is_view_at_call_time: bool,
+    /// The lists that every number counts as being on.
+    assumed_lists: Vec<RegistryId>,
 }
 
 impl CaseVerdict {
@@ -119,6 +125,12 @@ impl CaseVerdict {
             .with(EXEMPTION_IMPORTS[1], convert::comma_list(self.exemption_imports[1]))
             .with(PENDING_OPT_OUT, convert::comma_list(self.pending_opt_out))
             .with(OTHER_CAMPAIGN_OPT_OUT, flag(self.has_other_campaign_opt_out))
+    }
+
+    fn short_outcome(&self) -> RecordOutcome {
+        let mut outcome = self.outcome();
+        outcome.details.retain(|name, _| !EXPLANATIONS.contains(&name.as_str()));
+        RecordOutcome { evidence: Vec::new(), ..outcome }
     }
 }
 
@@ -166,11 +178,18 @@ impl CallVerdict {
             outcome = outcome.with(VERDICT, UNDETERMINED).with(CAUSE, cause.as_str());
         }
         if self.0.len() > 1 || !first.cases.is_empty() {
-            let cases = self.0.iter().flat_map(|moment| moment.cases()).map(CaseVerdict::outcome).map(|mut case| {
-                case.details.retain(|name, _| !EXPLANATIONS.contains(&name.as_str()));
-                RecordOutcome { evidence: Vec::new(), ..case }
-            });
+            let cases = self.0.iter().flat_map(|moment| moment.cases()).map(CaseVerdict::short_outcome);
             outcome = outcome.with(CASES, Cases(cases.collect()).encode());
+        }
+        for (index, name) in ASSUMED_CASES.into_iter().enumerate() {
+            if self.0.iter().any(|moment| !moment.assumed[index].is_empty()) {
+                let cases = self.0.iter().flat_map(|moment| match &moment.assumed[index][..] {
+                    [] => moment.cases(),
+                    assumed => assumed,
+                });
+                let cases = cases.map(|case| case.short_outcome().with(LISTS, list_names(&case.outcome())));
+                outcome = outcome.with(name, Cases(cases.collect()).encode());
+            }
         }
         outcome
             .with(TIME_PRECISION, if first.lacks_seconds { MINUTE } else { "second" })
@@ -205,15 +224,36 @@ impl CallHistory {
         for (epoch, times) in by_epoch {
             let mut past = catalog.past_view(self.tenant, epoch.unwrap_or(Epoch::CURRENT), &self.snapshot.view);
             past.deleted.extend(past.view.versions().filter(|(_, version)| self.deleted.contains(version)));
-            let tenant = past.view.tenant(self.tenant);
-            let is_view_at_call_time = epoch.is_some() && tenant.is_some();
-            let policies = tenant.map(|tenant| CallPolicyEvaluator::new(&past.view, tenant, is_view_at_call_time));
-            // Later settings must not widen an opt-out for an earlier call.
-            let options = tenant.filter(|_| is_view_at_call_time).map_or(&no_options, |tenant| &tenant.options);
-            let mut evaluator = EpochEvaluator { history: self, past: &past, options, policies, is_view_at_call_time };
+            let mut evaluator = EpochEvaluator::new(self, &past, epoch.is_some(), &no_options);
+            let first_day = times.iter().map(|(_, at_ms, _)| dnc_clock::utc_date(*at_ms)).min();
+            let stand_in =
+                first_day.filter(|_| !past.deleted.is_empty()).map(|day| with_empty_lists(&past, catalog, day));
+            let mut assuming = stand_in.as_ref().map(|view| {
+                let official = past
+                    .deleted
+                    .iter()
+                    .map(|(id, _)| *id)
+                    .filter(|id| view.view.registry(*id).is_some_and(|registry| registry.kind.is_official()));
+                [Vec::new(), official.collect()].map(|assumed_lists| EpochEvaluator {
+                    assumed_lists,
+                    ..EpochEvaluator::new(self, view, true, &no_options)
+                })
+            });
             for (position, at_ms, is_beyond_limit) in times {
                 let (call, moments) = (&calls[position], &mut verdicts[position].0);
-                let moment = evaluator.moment(call, at_ms, is_beyond_limit && call.lacks_seconds);
+                let mut moment = evaluator.moment(call, at_ms, is_beyond_limit && call.lacks_seconds);
+                let lacks_lists =
+                    moment.cases().iter().any(|case| case.verdict() == Err(UndeterminedCause::ListDeleted));
+                if let Some(evaluators) = assuming.as_mut().filter(|_| lacks_lists) {
+                    moment.assumed =
+                        evaluators.each_mut().map(|evaluator| evaluator.moment(call, at_ms, false).cases().to_vec());
+                    // Only a CLEAR case can stand in, and most numbers have no exemption.
+                    moment
+                        .assumed
+                        .iter_mut()
+                        .filter(|cases| cases.iter().all(|case| case.verdict() != Ok(Verdict::Clear)))
+                        .for_each(Vec::clear);
+                }
                 // For example, a consumer consents in a web form and is dialed within the same second.
                 moments.retain(|earlier| call.lacks_seconds || earlier.permissiveness() >= moment.permissiveness());
                 if moments.last().is_none_or(|last| **last != moment) {
@@ -254,7 +294,16 @@ impl CallHistory {
     }
 }
 
-impl EpochEvaluator<'_> {
+impl<'a> EpochEvaluator<'a> {
+    fn new(history: &'a CallHistory, past: &'a PastView, is_in_history: bool, no_options: &'a TenantOptions) -> Self {
+        let tenant = past.view.tenant(history.tenant);
+        let is_view_at_call_time = is_in_history && tenant.is_some();
+        let policies = tenant.map(|tenant| CallPolicyEvaluator::new(&past.view, tenant, is_view_at_call_time));
+        // Later settings must not widen an opt-out for an earlier call.
+        let options = tenant.filter(|_| is_view_at_call_time).map_or(no_options, |tenant| &tenant.options);
+        Self { history, past, options, policies, is_view_at_call_time, assumed_lists: Vec::new() }
+    }
+
     fn moment(&mut self, call: &ReportedCall, at_ms: u64, is_beyond_limit: bool) -> MomentVerdict {
         let (history, options) = (self.history, self.options);
         let known = history.numbers.get(&call.number);
@@ -292,6 +341,7 @@ impl EpochEvaluator<'_> {
         MomentVerdict {
             own: self.case(call, at_ms, number, None),
             cases,
+            assumed: Default::default(),
             defaults: options.resolve_profile(CallProfile::default(), non_empty(&call.campaign)),
             states: Some(call.options.address.states()).filter(|states| !states.is_empty()).unwrap_or_else(area_states),
             brand_generation: current
@@ -332,6 +382,7 @@ impl EpochEvaluator<'_> {
                 && !(names.is_some() && is_for_other_name && options.recognizes(scope))
         };
         let mut matches = number.map(|number| number.matches(at_ms, view.versions())).unwrap_or_default();
+        matches.lists.extend(&self.assumed_lists);
         let has_other_campaign_opt_out = matches.opt_outs.iter().any(|opt_out| {
             matches!((&opt_out.scope, opt_out.origin), (Scope::Campaign(_), Origin::Consumer)) && !applies(opt_out)
         });

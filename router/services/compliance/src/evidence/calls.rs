@@ -126,7 +126,14 @@ fn call_box(dossier: &Dossier, assessed: &AssessedCall, writer: &SentenceWriter<
     let reports = [&assessed.record].into_iter().chain(&assessed.other_reports).map(|id| &dossier.records[id]);
     let [source, scrub, address] =
         [result.facts_check, result.check, result.address_check].map(|id| dossier.records.get(&id?));
-    let mut lines = Vec::from_iter(conclusion.into_iter().chain(writer.describe_call_verdict(record, result.verdict)));
+    let verdict = match result.is_by_check {
+        true => Some(
+            "The lists of that time are no longer stored, so the number's status on them is taken from its check."
+                .into(),
+        ),
+        false => writer.describe_call_verdict(record, result.verdict),
+    };
+    let mut lines = Vec::from_iter(conclusion.into_iter().chain(verdict));
     lines.extend(result.amendment.map(|(at_ms, id)| {
         let (time, what) =
             (writer.time(at_ms), "an earlier opt-out or refusal was entered after the call had been reported");

@@ -254,7 +254,7 @@ impl Dossier {
         events.sort_unstable();
         events.into_iter().for_each(|event| matcher.push(event));
         matcher.finish();
-        for assessed in matcher.drain_items().filter(|assessed| assessed.is_within(&period.times)) {
+        for assessed in matcher.drain_items().filter(|assessed| period.includes(assessed)) {
             match assessed {
                 ReportItem::Call(call) => self.assessed_calls.push(call),
                 ReportItem::Withdrawn(call, import) => self.withdrawn.push((call, import)),

@@ -9,6 +9,7 @@ use dnc_proof::facts::RecordOutcome;
 use dnc_proto::v1;
 use foldhash::HashMap;
 
+use crate::period::Period;
 use crate::violations::facts::TextHash;
 use crate::violations::{MAX_DELAY_MS, MAX_REDO_MS};
 
@@ -20,12 +21,19 @@ const MAX_TRACKED_AGE_MS: u64 = 366 * DAY_MS;
 /// The delays of the opt-outs that were entered in a period, or were waiting to be entered.
 #[derive(Default)]
 pub struct EntryDelays {
-    /// Each delay, and whether the opt-out was overdue in the period.
-    by_entry: HashMap<TextHash, (u64, bool)>,
+    by_entry: HashMap<TextHash, Delay>,
     /// By phone number.
     latest: HashMap<u64, Entry>,
     longest_ms: u64,
     late: u64,
+    migrated: u64,
+}
+
+enum Delay {
+    /// In milliseconds, and whether the opt-out was overdue in the period.
+    Known(u64, bool),
+    /// An earlier system took the request.
+    Migrated,
 }
 
 struct Entry {
@@ -36,18 +44,18 @@ struct Entry {
     undone_ms: u64,
 }
 
-/// The delay of an opt-out that concerns the period, and whether it was overdue in it.
-fn delay(requested_ms: u64, added_ms: u64, times: &RangeInclusive<u64>) -> Option<(u64, bool)> {
+/// The delay of an opt-out that concerns the period.
+fn delay(requested_ms: u64, added_ms: u64, times: &RangeInclusive<u64>) -> Option<Delay> {
     let is_in_period = *times.start() <= added_ms && requested_ms <= *times.end();
     let delay_ms = added_ms.checked_sub(requested_ms).filter(|_| is_in_period)?;
     // A request that has only a date gives whole days.
     let delay_ms = if requested_ms.is_multiple_of(DAY_MS) { delay_ms / DAY_MS * DAY_MS } else { delay_ms };
-    Some((delay_ms, delay_ms > MAX_DELAY_MS && requested_ms + MAX_DELAY_MS <= *times.end()))
+    Some(Delay::Known(delay_ms, delay_ms > MAX_DELAY_MS && requested_ms + MAX_DELAY_MS <= *times.end()))
 }
 
 impl EntryDelays {
-    pub fn add_changes(&mut self, block: &Block, outcomes: &[RecordOutcome], times: &RangeInclusive<u64>) {
-        let records = block.records();
+    pub fn add_changes(&mut self, block: &Block, outcomes: &[RecordOutcome], period: &Period) {
+        let (records, times) = (block.records(), &period.times);
         for head in records.heads() {
             for (number, index) in head.rows.map(|row| records.row(row)) {
                 let (id, outcome) = (TextHash::new(head.id), &outcomes[index]);
@@ -63,9 +71,13 @@ impl EntryDelays {
                 {
                     let scope = TextHash::new(outcome.detail("scope"));
                     let added_ms = self.first_added_ms(number, Entry { id, scope, added_ms, undone_ms: 0 }, times);
-                    match detail_ms(outcome, "requested_at")
-                        .and_then(|requested_ms| delay(requested_ms, added_ms, times))
-                    {
+                    let delay = detail_ms(outcome, "requested_at").and_then(|requested_ms| {
+                        match period.coverage.is_migrated(requested_ms) {
+                            true => times.contains(&added_ms).then_some(Delay::Migrated),
+                            false => delay(requested_ms, added_ms, times),
+                        }
+                    });
+                    match delay {
                         Some(delay) if self.by_entry.len() < MAX_TRACKED => _ = self.by_entry.insert(id, delay),
                         Some(delay) => self.count(delay),
                         None => {}
@@ -85,9 +97,14 @@ impl EntryDelays {
         added_ms
     }
 
-    fn count(&mut self, (delay_ms, is_overdue): (u64, bool)) {
-        self.longest_ms = self.longest_ms.max(delay_ms);
-        self.late += u64::from(is_overdue);
+    fn count(&mut self, delay: Delay) {
+        match delay {
+            Delay::Known(delay_ms, is_overdue) => {
+                self.longest_ms = self.longest_ms.max(delay_ms);
+                self.late += u64::from(is_overdue);
+            }
+            Delay::Migrated => self.migrated += 1,
+        }
     }
 
     pub fn add_to(mut self, report: v1::OptOutReport) -> v1::OptOutReport {
@@ -95,6 +112,7 @@ impl EntryDelays {
         v1::OptOutReport {
             honoured_within_ms: report.honoured_within_ms.max(self.longest_ms),
             entered_late: self.late,
+            migrated: self.migrated,
             ..report
         }
     }

@@ -147,7 +147,7 @@ impl PeriodEvaluation {
         tally.add_block(name, block, &outcomes, reader);
         if name.partition.kind == RecordKind::Changes {
             period.add_changes((name, block), &outcomes);
-            tally.delays.add_changes(block, &outcomes, &period.times);
+            tally.delays.add_changes(block, &outcomes, period);
         }
         let withdrawn = reader.withdrawn_calls((name, block), &outcomes, &period.corrections, |_| true);
         withdrawn.into_iter().try_for_each(|event| events.push(event))?;
@@ -189,7 +189,7 @@ impl PeriodEvaluation {
             let mut matcher = Matcher::new(&dictionary, &period.corrections, period.check_gaps());
             let mut count_items = |matcher: &mut Matcher<'_>| {
                 let items = matcher.drain_items();
-                for item in items.as_slice().iter().filter(|item| item.is_within(&period.times)) {
+                for item in items.as_slice().iter().filter(|item| period.includes(item)) {
                     tally.add_item(item, &dictionary);
                     if let ReportItem::Call(call) = item {
                         on_call(&mut state, call)?;

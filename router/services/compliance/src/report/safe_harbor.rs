@@ -117,6 +117,7 @@ pub fn assess(Totals { report, safe_harbor: facts, period, .. }: &Totals, counte
                     "Opt-outs added: {}. Reported calls after an opt-out: {}. Between a request and its entry: {}.",
                     opt_outs.added, opt_outs.calls_after, opt_outs.calls_after_request
                 )),
+                counted(opt_outs.migrated, "Opt-outs that were taken over from an earlier system"),
                 counted(opt_outs.dismissed_requests, DISMISSED_REQUESTS),
                 period.earlier_loss().map(|until| {
                     format!("This ASSUMES that any opt-out lost in the log's gap before {until:.0} was entered again.")

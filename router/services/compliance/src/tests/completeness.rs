@@ -199,7 +199,7 @@ async fn requests_from_before_the_log_are_unknown_in_later_periods_too() {
     fixture.record_checks(&[BOB]).await;
     fixture.archive_pending().await;
     let start_ms = now_ms() - 60 * DAY_MS;
-    let coverage = Some(period::LogCoverage { start_ms, unlogged: vec![[0, start_ms]] });
+    let coverage = Some(period::LogCoverage { start_ms, created_ms: 0, unlogged: vec![[0, start_ms]] });
     let report =
         ComplianceExt::report(&ComplianceService { coverage, ..fixture.compliance() }, today()..=today()).await;
     assert_eq!(report.call_logs[0].unread_notes, 1);

@@ -275,7 +275,8 @@ async fn less_information_only_makes_calls_undetermined_and_all_pages_agree() {
         let (service, actor) = (world.fixture.compliance(), Actor { at_ms: now_ms(), ..Actor::default() });
         service.report_call_log(actor, DEFAULT_TENANT_ID, request.clone(), JOB_TIMEOUT).await.expect("recorded");
         world.fixture.archive_pending().await;
-        let coverage = Some(LogCoverage { start_ms: world.log_start_ms, unlogged: vec![[0, world.log_start_ms]] });
+        let coverage =
+            Some(LogCoverage { start_ms: world.log_start_ms, created_ms: 0, unlogged: vec![[0, world.log_start_ms]] });
         let (report, late) = (
             world.fixture.report(day..=day).await,
             ComplianceExt::report(&ComplianceService { coverage, ..service }, day..=day).await,

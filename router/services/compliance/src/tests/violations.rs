@@ -356,7 +356,7 @@ async fn an_opt_out_entered_while_the_log_was_closed_amends_an_earlier_call_on_e
     }
     assert_eq!(violations(&report_calls(&fixture, &[ANN, BOB]).await), []);
     store_opt_out(&fixture, now_ms(), Some(called_ms() - 60_000)).await;
-    let coverage = Some(period::LogCoverage { start_ms: 0, unlogged: vec![[now_ms(), now_ms() + 1]] });
+    let coverage = Some(period::LogCoverage { start_ms: 0, created_ms: 0, unlogged: vec![[now_ms(), now_ms() + 1]] });
     let (service, day) = (ComplianceService { coverage, ..fixture.compliance() }, dnc_clock::utc_date(called_ms()));
     let report = ComplianceExt::report(&service, day..=day).await;
     assert_eq!((violations(&report), report.amendments), (vec![(ANN, "after_request")], 1));

@@ -45,6 +45,8 @@ pub struct Assessment {
     pub doubts: UndeterminedCauses,
     /// The verdict of the lists at the time of the call.
     pub verdict: StoredVerdict,
+    /// Whether it is taken from the call's check, because those lists or settings are gone.
+    pub is_by_check: bool,
     pub opt_out: OptOutStatus,
     pub federal_age: FederalAge,
     /// The results for hours, consent, state rules and attempts, in any mode. A policy that was not evaluated has none.
@@ -122,6 +124,7 @@ impl Assessment {
                 _ => Some(Compliance::Indeterminate),
             }),
             may_be_reassigned: self.may_be_reassigned || other.may_be_reassigned,
+            is_by_check: self.is_by_check || other.is_by_check,
             excess: self.excess.or(other.excess),
             is_after_refusal: self.is_after_refusal || other.is_after_refusal,
             is_assumed: self.is_assumed || other.is_assumed,

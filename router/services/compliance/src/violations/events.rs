@@ -452,6 +452,11 @@ pub fn latest_request_ms(requested_ms: u64) -> u64 {
     request_effective_ms(requested_ms).max(requested_ms + span_ms)
 }
 
+/// The names of the lists that a result is based on, as one text.
+pub fn list_names(outcome: &RecordOutcome) -> String {
+    convert::comma_list(std::collections::BTreeSet::from_iter(list_versions(outcome).map(|(name, ..)| name)))
+}
+
 pub fn is_undated(missing_fields: &str) -> bool {
     missing_fields.split(", ").any(|field| field == "requested_at")
 }

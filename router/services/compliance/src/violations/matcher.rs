@@ -402,7 +402,7 @@ impl<'a> Matcher<'a> {
                 (stored.missing, stored.hints.brands.clone(), stored.hints.kinds),
                 stored.lacks_seconds,
                 stored.is_legacy,
-                stored.has_verdict(),
+                (stored.has_verdict(), stored.has_assumed_cases()),
             )
         };
         let mut reports = SmallVec::<[CallReport<'_>; 2]>::new();

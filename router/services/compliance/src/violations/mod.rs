@@ -19,6 +19,7 @@ mod policy;
 pub mod profiles;
 pub mod readings;
 pub mod reassigned;
+mod recorded;
 pub mod stored;
 #[cfg(test)]
 mod tests;

@@ -11,7 +11,8 @@ use super::facts::{CallFacts, FACTS, FactSource, ScopeHash, StatedFacts, TextHas
 use super::number_records::NumberRecords;
 use super::policy::PolicyInputs;
 use super::profiles::ProfileSet;
-use super::stored::{Case, CheckResult, StoredCall, StoredVerdict};
+use super::recorded::CheckedCall;
+use super::stored::{Case, CheckResult, StoredCall, StoredVerdict, cases_for};
 use super::{CHECK_VALIDITY_MS, UndeterminedCause, ViolationKind};
 use crate::calls::latest_start_ms;
 
@@ -65,7 +66,13 @@ impl NumberRecords {
 
     fn assess_merged(&self, reports: &[CallReport<'_>]) -> Assessment {
         let rank = |CallReport { stored, .. }: &CallReport<'_>| {
-            (stored.has_verdict(), stored.has_address, !stored.lacks_seconds, !stored.is_legacy)
+            (
+                stored.has_verdict(),
+                stored.has_assumed_cases(),
+                stored.has_address,
+                !stored.lacks_seconds,
+                !stored.is_legacy,
+            )
         };
         let (best, mut bases) = (reports.iter().map(rank).max(), SmallVec::<[CallReport<'_>; 2]>::new());
         for report in reports.iter().filter(|report| Some(rank(report)) == best) {
@@ -157,8 +164,19 @@ impl Reading<'_> {
             facts_check: source.map(|check| check.record),
             ..Assessment::default()
         };
+        let checked = scrub.map(|check| CheckedCall {
+            stored: self.base.stored,
+            facts: start.facts,
+            records: self.records,
+            window: self.window,
+            check,
+            is_own: own.is_some_and(|own| own.record == check.record && own.event.call_id == self.window.call_id),
+        });
         let assess = |names| {
-            let cases = self.base.stored.cases_for(names).map(|case| {
+            let by_check = checked.as_ref().and_then(|call| call.cases(names));
+            let start = Assessment { is_by_check: by_check.is_some(), ..start };
+            let cases = by_check.unwrap_or_else(|| cases_for(&self.base.stored.cases, names).collect());
+            let cases = cases.iter().map(|case| {
                 let mut result = Assessment { verdict: self.verdict(case, source), ..start };
                 self.apply_lists(&mut result, case, scrub, own.is_some());
                 self.apply_opt_outs(&mut result, case, names);

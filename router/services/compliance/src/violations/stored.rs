@@ -52,6 +52,8 @@ pub enum StoredVerdict {
 pub struct StoredCall {
     /// One for each brand, campaign and moment that can make a difference.
     pub cases: Vec<Case>,
+    /// See [`ASSUMED_CASES`].
+    pub assumed: [Vec<Case>; 2],
     /// Whether the record is from release 0.3 or earlier, which has results only for the facts in the call's own report.
     pub is_legacy: bool,
     pub defaults: ProfileSet,
@@ -102,6 +104,8 @@ pub struct Case {
     pub names: ScopeHash,
     pub verdict: StoredVerdict,
     pub federal_list: Option<ListDay>,
+    /// See [`LISTS`].
+    pub lists: TextHash,
     /// The ID of an opt-out that had been requested but not entered.
     pub pending_opt_out: TextHash,
     pub has_other_campaign_opt_out: bool,
@@ -143,6 +147,13 @@ pub enum CheckResult {
 pub struct StoredCheck {
     pub result: CheckResult,
     pub federal_list: Option<ListDay>,
+    /// The names of the lists that it used.
+    pub lists: TextHash,
+    /// Whether its verdict was CLEAR, and no policy had a finding.
+    pub is_faultless: bool,
+    /// Whether an exemption overrode a listing.
+    pub overrides_listing: bool,
+    /// Whether that is so, or the number had a consent.
     pub is_exempt: bool,
     /// The stated profile with its defaults, if consent was evaluated.
     pub profile: ProfileSet,
@@ -251,6 +262,10 @@ impl StoredCall {
         let cases = if cases.is_empty() { std::slice::from_ref(outcome) } else { &cases };
         Self {
             cases: cases.iter().map(|case| Case::from_outcome(case, federal_list.filter(|_| is_legacy))).collect(),
+            assumed: ASSUMED_CASES.map(|name| {
+                let cases = Cases::decode(outcome.detail(name)).unwrap_or_default().0;
+                cases.iter().map(|case| Case::from_outcome(case, None)).collect()
+            }),
             is_legacy,
             defaults: profile(outcome, if is_legacy { CALL_PROFILE } else { DEFAULT_PROFILE }),
             has_profile: is_legacy && has(PROFILE_PROVIDED),
@@ -291,17 +306,21 @@ impl StoredCall {
         }
     }
 
-    /// The cases of a brand and campaign, one for each moment.
-    pub fn cases_for(&self, names: ScopeHash) -> impl Iterator<Item = &Case> {
-        let own =
-            |part: usize| Some(names.0[part]).filter(|name| self.cases.iter().any(|case| case.names.0[part] == *name));
-        let names = ScopeHash([0, 1].map(|part| own(part).unwrap_or_default()));
-        self.cases.iter().filter(move |case| case.names == names)
+    /// Whether the call can be evaluated together with its check, although lists of its time were deleted.
+    pub fn has_assumed_cases(&self) -> bool {
+        self.assumed.iter().any(|cases| !cases.is_empty())
     }
 
     pub fn has_verdict(&self) -> bool {
         self.cases.iter().any(|case| !matches!(case.verdict, StoredVerdict::Undetermined(_)))
     }
+}
+
+/// The cases of a brand and campaign, one for each moment.
+pub fn cases_for(cases: &[Case], names: ScopeHash) -> impl Iterator<Item = Case> + Clone {
+    let own = |part: usize| Some(names.0[part]).filter(|name| cases.iter().any(|case| case.names.0[part] == *name));
+    let names = ScopeHash([0, 1].map(|part| own(part).unwrap_or_default()));
+    cases.iter().copied().filter(move |case| case.names == names)
 }
 
 impl Case {
@@ -333,6 +352,7 @@ impl Case {
             names: ScopeHash::new(outcome.detail(CASE_NAMES[0]), outcome.detail(CASE_NAMES[1])),
             verdict: StoredVerdict::from_outcome(outcome),
             federal_list: outcome.detail(FEDERAL_LIST_DATE).parse().ok().map(ListDay::new).or(federal_list),
+            lists: TextHash::new(outcome.detail(LISTS)),
             pending_opt_out: TextHash::new(outcome.detail(PENDING_OPT_OUT)),
             has_other_campaign_opt_out: !outcome.detail(OTHER_CAMPAIGN_OPT_OUT).is_empty(),
             is_exempt: replaces_list || !outcome.detail("ground").is_empty(),
@@ -360,6 +380,12 @@ impl StoredCheck {
                 _ => CheckResult::Unknown,
             },
             federal_list,
+            lists: TextHash::new(&super::events::list_names(outcome)),
+            is_faultless: outcome.verdict == "CLEAR"
+                && [HOURS, CONSENT, STATE_RULES, ATTEMPTS]
+                    .iter()
+                    .all(|name| compliance(outcome, name) <= Some(Compliance::Compliant)),
+            overrides_listing: !outcome.detail("ground").is_empty(),
             is_exempt: !outcome.detail("ground").is_empty()
                 || !outcome.detail(CONSENT_INSTEAD_OF_LIST).is_empty()
                 || consent_level(outcome.detail(CONSENT_RECORDED)) > Consent::None,

@@ -236,3 +236,25 @@ fn replacing_a_log_after_its_lists_are_gone_keeps_the_results_of_unchanged_calls
         assert_eq!(Vec::from_iter(found.iter().map(|call| call.result.verdict)), [expected]);
     }
 }
+
+#[test]
+fn a_call_from_before_the_history_counts_as_clear_only_right_after_its_own_faultless_check() {
+    let gone = StoredVerdict::Undetermined(UndeterminedCause::BeforeHistory);
+    let faultless = StoredCheck { result: CLEAR, is_faultless: true, hours_change_at: u32::MAX, ..Default::default() };
+    let manual = profiles::ProfileSet::with_values(["manual"]);
+    let cases = [
+        (60_000, "c", "Acme", faultless, true),
+        (60_001, "c", "Acme", faultless, false),
+        (1_000, "", "Acme", faultless, false),
+        (1_000, "c", "", faultless, false),
+        (1_000, "c", "Acme", StoredCheck { is_faultless: false, ..faultless }, false),
+        (1_000, "c", "Acme", StoredCheck { hours_change_at: (CALLED_MS / 60_000) as u32, ..faultless }, false),
+        (1_000, "c", "Acme", StoredCheck { result: CheckResult::Clear(Some(CALLED_MS)), ..faultless }, false),
+        (1_000, "c", "Acme", StoredCheck { profile: manual, ..faultless }, false),
+    ];
+    for (index, (lead_ms, id, name, stored, is_clear)) in cases.into_iter().enumerate() {
+        let check = EventKind::Check(CheckEvent { call_id: TextHash::new(id), facts: brand(name), stored });
+        let found = assessed_calls([(CALLED_MS - lead_ms, check), call(CALLED_MS, "c", gone)]);
+        assert_eq!(found[0].result.conclusion() == Conclusion::Compliant, is_clear, "case {index}");
+    }
+}

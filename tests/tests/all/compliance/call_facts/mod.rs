@@ -2,6 +2,7 @@
 //! argument.
 
 mod corrections;
+mod late_logs;
 mod requests;
 mod stop_requests;
 
