@@ -37,6 +37,9 @@ class Growth:
         files = list(self._server.data.rglob("*"))
         sizes = {
             "memory": self._server.memory_bytes(),
+            # These two are parts of the memory, and have limits of their own.
+            "block cache": self._server.gauge("dnc_node_block_cache_bytes"),
+            "memtables": self._server.gauge("dnc_node_memtable_bytes"),
             "stores": total_size(file for file in files if file.suffix != ".log"),
             "write-ahead": total_size(file for file in files if file.suffix == ".log"),
             "backups": total_size((self._location / "backups").rglob("*")),

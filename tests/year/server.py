@@ -108,6 +108,12 @@ class Server:
         status = Path(f"/proc/{self.processes.pid('server')}/status").read_text()
         return int(re.findall(r"RssAnon:\s*(\d+) kB", status)[0]) << 10
 
+    def gauge(self, name: str) -> int:
+        with closing(self.connect()) as connection:
+            connection.request("GET", "/metrics", headers={"authorization": self._admin_authorization()})
+            [value] = re.findall(rf"^{name}\S* (\S+)$", connection.getresponse().read().decode(), re.MULTILINE)
+        return int(float(value))
+
     def setup_token(self) -> str:
         return str(re.findall(r"/setup/(\w+)", self._log())[-1])
 
@@ -118,11 +124,14 @@ class Server:
 
     def api(self, method: str, path: str, body: object = None, authorization: str = "") -> Any:
         """Sends a request that must succeed, by default with the admin key."""
-        authorization = authorization or f"Bearer {(self.data / 'admin.key').read_text().strip()}"
+        authorization = authorization or self._admin_authorization()
         with closing(self.connect()) as connection:
             response = send(connection, method, path, authorization, body)
         assert response.status < 300, (method, path, response)
         return json.loads(response.text or "{}")
+
+    def _admin_authorization(self) -> str:
+        return f"Bearer {(self.data / 'admin.key').read_text().strip()}"
 
     def _log(self) -> str:
         log = self.processes.log("server")
