@@ -15,7 +15,8 @@ use jiff::{Span, Timestamp, tz::TimeZone};
 use super::atomic_output::AtomicOutput;
 use crate::args::ClientArgs;
 use crate::output::{self, thousands};
-use crate::{call, call_and_print};
+use crate::upload::or_default_if_unimplemented;
+use crate::{UserContext, call, call_and_print, connect};
 
 /// The default length of a report's period, including its last day.
 const DEFAULT_PERIOD_DAYS: i64 = 30;
@@ -23,24 +24,51 @@ const DEFAULT_PERIOD_DAYS: i64 = 30;
 /// The date range of a report.
 #[derive(clap::Args)]
 pub struct PeriodArgs {
-    /// First day (UTC), as YYYY-MM-DD (default: 29 days before the end date).
+    /// First day, as YYYY-MM-DD (default: 29 days before the end date).
     #[arg(long, value_name = "DATE", value_parser = crate::args::parse_date)]
     start_date: Option<Date>,
-    /// Last day (UTC), as YYYY-MM-DD (default: today).
+    /// Last day, as YYYY-MM-DD (default: today).
     #[arg(long, value_name = "DATE", value_parser = crate::args::parse_date)]
     end_date: Option<Date>,
+    /// The last full calendar month.
+    #[arg(long, conflicts_with_all = ["start_date", "end_date"])]
+    last_month: bool,
+    /// Time zone of the days, such as America/Chicago (default: the company's, or else UTC).
+    #[arg(long, value_name = "ZONE")]
+    time_zone: Option<String>,
+}
+
+/// A period as requests have it.
+pub struct ReportPeriod {
+    pub start_date: String,
+    pub end_date: String,
+    pub time_zone: String,
+    pub default_start: bool,
 }
 
 impl PeriodArgs {
-    pub fn has_default_start(&self) -> bool {
-        self.start_date.is_none()
+    /// Applies the defaults, with the tenant's time zone.
+    pub async fn resolve(&self, client: &Client) -> Result<ReportPeriod> {
+        let time_zone = match &self.time_zone {
+            Some(name) => name.clone(),
+            None => {
+                let settings = or_default_if_unimplemented(client.get_tenant_settings().await);
+                settings.user_context("failed to read the company's time zone")?.time_zone
+            }
+        };
+        self.in_zone(time_zone)
     }
 
-    /// Returns the first and last day as YYYY-MM-DD, with the defaults applied.
-    pub fn dates(&self) -> Result<(String, String)> {
-        let last = self.end_date.unwrap_or_else(|| Timestamp::now().to_zoned(TimeZone::UTC).date());
-        let first = self.start_date.or(last.checked_sub(Span::new().days(DEFAULT_PERIOD_DAYS - 1)).ok());
-        Ok((first.context("--end-date is too early; pass --start-date too")?.to_string(), last.to_string()))
+    fn in_zone(&self, time_zone: String) -> Result<ReportPeriod> {
+        let zone = if time_zone.is_empty() { Ok(TimeZone::UTC) } else { TimeZone::get(&time_zone) };
+        let zone = zone.ok().context("--time-zone must be a time zone such as America/Chicago")?;
+        let today = Timestamp::now().to_zoned(zone).date();
+        let last = if self.last_month { today.first_of_month().yesterday()? } else { self.end_date.unwrap_or(today) };
+        let first = self.start_date.or(self.last_month.then(|| last.first_of_month()));
+        let default_start = first.is_none();
+        let first = first.or(last.checked_sub(Span::new().days(DEFAULT_PERIOD_DAYS - 1)).ok());
+        let start_date = first.context("--end-date is too early; pass --start-date too")?.to_string();
+        Ok(ReportPeriod { start_date, end_date: last.to_string(), time_zone, default_start })
     }
 }
 
@@ -78,14 +106,13 @@ pub struct StatsArgs {
 /// Prints the compliance report for a period.
 pub fn report(args: ReportArgs) -> crate::CommandFuture {
     Box::pin(async move {
-        let (start_date, end_date) = args.period.dates()?;
-        let request = ComplianceRequest {
-            start_date,
-            end_date,
-            default_start: args.period.has_default_start(),
-            all_tenants: args.all_tenants,
-            audit_time_s: args.audit_time_s,
+        let ReportPeriod { start_date, end_date, time_zone, default_start } = match args.all_tenants {
+            // The check counters have only UTC days.
+            true => args.period.in_zone(String::new())?,
+            false => args.period.resolve(&connect(&args.client_args)?).await?,
         };
+        let (all_tenants, audit_time_s) = (args.all_tenants, args.audit_time_s);
+        let request = ComplianceRequest { start_date, end_date, time_zone, default_start, all_tenants, audit_time_s };
         let send = async |client: &Client| client.compliance(request).await;
         let report = call(&args.client_args, "failed to create the report", send).await?;
         if let Some(file) = &args.html {
@@ -117,16 +144,27 @@ pub fn stats(args: StatsArgs) -> crate::CommandFuture {
 fn print_report(report: &ComplianceReport) -> Result<()> {
     if let Some(period) = &report.period {
         output::line(format_args!(
-            "tenant {}, {} to {} ({} day{})\n",
-            report.tenant,
+            "{}, {} to {} ({} day{}, {})\n",
+            if report.company_name.is_empty() {
+                format!("tenant {}", report.tenant)
+            } else {
+                report.company_name.clone()
+            },
             period.start_date,
             period.end_date,
             period.days,
-            if period.days == 1 { "" } else { "s" }
+            if period.days == 1 { "" } else { "s" },
+            report.audit.as_ref().map(|audit| &*audit.time_zone).filter(|name| !name.is_empty()).unwrap_or("UTC"),
         ))?;
     }
     if let Some(audit) = &report.audit {
-        output::line(format_args!("{}\n", report_page::summary(audit).join("\n")))?;
+        output::line(format_args!(
+            "{}\n",
+            [report_page::summary(audit), report_page::notes(audit)].concat().join("\n")
+        ))?;
+        if audit.proposed_reviews > 0 {
+            output::line("To review the calls that may be explained: dnc calls review --proposed\n")?;
+        }
         if !audit.policy_warnings.is_empty() {
             output::line("To list the policy warnings: dnc calls violations --policy-warnings\n")?;
         }

@@ -47,7 +47,7 @@ pub use lists::mapping::{
 };
 pub use lists::preview::{FilePreview, Preview, preview};
 pub use lists::read;
-pub use lists::rejects::{REASON_COLUMN, Rejects};
+pub use lists::rejects::{REASON_COLUMN, REJECT_COLUMNS, Rejects};
 pub use lists::summary::{BadLine, FileSummary, Summary, Times};
 pub use options::{FileKind, Options};
 pub use reasons::{failure_kind, reading_notes};

@@ -16,6 +16,7 @@ impl Receipt {
         let json = layout.and_then(|layout| serde_json::to_string(layout).ok());
         let start = v1::StartImportRecordRequest {
             kind: "scrub".into(),
+            request_id: self.scrub_id.trim_start_matches("scrub-").into(),
             author: self.checked_by[..self.checked_by.floor_char_boundary(MAX_ID_BYTES)].into(),
             file_name: self.input.name.clone(),
             sha256: self.input.sha256.clone(),

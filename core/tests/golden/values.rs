@@ -544,6 +544,7 @@ pub fn options() -> dnc_core::catalog::tenant::TenantOptions {
         opt_outs_across_campaigns: true,
         exemption_sources: [("shop".into(), source)].into(),
         company_name: String::new(),
+        time_zone: String::new(),
         policies: policies(),
         global_rules: policies().rules,
         has_reassigned_answers: false,

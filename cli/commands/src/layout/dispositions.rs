@@ -33,7 +33,7 @@ pub async fn apply(client: &Client, answers: &[Answer], saved: &mut Vec<Layout>,
         let stored = client.save_layout(v1::SaveLayoutRequest { name, layout }).await;
         let stored = stored.user_context("failed to save the dispositions, so nothing was imported")?;
         ensure!(stored.layout.is_some_and(|layout| !layout.dispositions.is_empty()), "upgrade the cluster first");
-        if answers.iter().any(|(_, meaning)| *meaning != DispositionMeaning::Other) {
+        if answers.iter().any(|(_, meaning)| *meaning > DispositionMeaning::Other) {
             crate::output::note(
                 "saved for all later calls; if earlier calls had these dispositions, report them again",
             );

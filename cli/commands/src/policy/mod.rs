@@ -1,6 +1,7 @@
 //! `dnc policy`: manages the calling hours, consent, state rules and attempt limits: their settings, rules and closures
 //! (blackout periods in which no calls are allowed). A `place` is a jurisdiction: a state or country.
 
+mod document;
 mod law;
 mod show;
 
@@ -80,6 +81,9 @@ enum Command {
         #[command(flatten)]
         client_args: ClientArgs,
     },
+    /// Store or show the company's written DNC policy.
+    #[command(subcommand)]
+    Document(document::DocumentCommand),
     /// Print the law table, to edit and import.
     Export(law::ExportArgs),
     /// Replace the law table of all tenants. Shows the changes, and asks before it allows more calls.
@@ -262,6 +266,7 @@ pub fn run(args: PolicyArgs) -> crate::CommandFuture {
                 state.into_iter().for_each(|state| show::keep_state(&mut policies, state));
                 return print(&client_args, &policies, if state.is_some() { show::state_rules } else { show::rules });
             }
+            Command::Document(command) => return document::run(command).await.map(|()| ExitCode::SUCCESS),
             Command::Export(args) => return law::export(args).await.map(|()| ExitCode::SUCCESS),
             Command::Import(args) => return law::import(args).await.map(|()| ExitCode::SUCCESS),
             Command::UndoImport(args) => return law::undo(args).await.map(|()| ExitCode::SUCCESS),

@@ -40,6 +40,9 @@ pub struct SettingFlags {
     /// The company's legal name. Reports show it, and it is the default seller of reported calls.
     #[arg(long, value_name = "NAME")]
     company_name: Option<String>,
+    /// The company's time zone, such as America/Chicago. The days of reports follow it.
+    #[arg(long, value_name = "ZONE")]
+    time_zone: Option<String>,
     /// Suspend the tenant: its checks are rejected, and its keys can only record opt-outs, revocations and calls.
     #[arg(long, value_name = "REASON", value_parser = NonEmptyStringValueParser::new())]
     suspend: Option<String>,
@@ -65,6 +68,7 @@ impl SettingFlags {
             suspended: self.suspend.or(self.resume.then(String::new)),
             require_tenant: self.require_tenant,
             company_name: self.company_name,
+            time_zone: self.time_zone,
             ..TenantSettingsPatch::default()
         }
     }
@@ -83,6 +87,7 @@ pub fn print(settings: &TenantSettings) -> Result<()> {
     let mut rows = vec![
         ("tenant", settings.tenant.clone()),
         ("company name", settings.company_name.clone()),
+        ("time zone", settings.time_zone.clone()),
         ("edition", settings.edition.to_string()),
         ("subscriptions", format_subscriptions(settings.holds.as_ref())),
         ("declines", settings.declines.join(", ")),

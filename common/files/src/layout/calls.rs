@@ -70,6 +70,9 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
     assign(proposal, Channel, |sample| {
         sample.name.key == "channel" && is_mostly(sample, |kind| kind.channel.is_some())
     });
+    if proposal.layout.has(DestinationChannel) {
+        assign(proposal, SourceChannel, |sample| sample.name.key == "channel");
+    }
     assign_possible_facts(proposal);
     let may_ask_to_stop = |sample: &ColumnSample| {
         sample.is_named(&names.remark)

@@ -15,6 +15,8 @@ pub const DISPOSITIONS_LAYOUT: &str = "dispositions";
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DispositionMeaning {
+    /// The attempt never reached the carrier.
+    NotDialed,
     Other,
     WrongNumber,
     DoNotCall,
@@ -42,11 +44,16 @@ impl Dispositions {
         }
         self.0.get(&plain_name(disposition)).copied().filter(|_| !is_stop_disposition(disposition))
     }
+
+    /// This holds even for a disposition such as `Blocked by DNC`, which still adds an opt-out.
+    pub fn is_not_dialed(&self, disposition: &str) -> bool {
+        !self.0.is_empty() && self.0.get(&plain_name(disposition)) == Some(&DispositionMeaning::NotDialed)
+    }
 }
 
 impl DispositionMeaning {
     pub fn as_str(self) -> &'static str {
-        ["other", "wrong_number", "do_not_call"][self as usize]
+        ["not_dialed", "other", "wrong_number", "do_not_call"][self as usize]
     }
 }
 
@@ -54,8 +61,8 @@ impl FromStr for DispositionMeaning {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let mut all = [Self::Other, Self::WrongNumber, Self::DoNotCall].into_iter();
+        let mut all = [Self::NotDialed, Self::Other, Self::WrongNumber, Self::DoNotCall].into_iter();
         all.find(|meaning| plain_name(meaning.as_str()) == plain_name(text))
-            .ok_or("the meaning of a disposition must be do_not_call, wrong_number or other")
+            .ok_or("the meaning of a disposition must be do_not_call, wrong_number, not_dialed or other")
     }
 }

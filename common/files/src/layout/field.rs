@@ -47,6 +47,8 @@ pub enum Field {
     CalledAt, Date, CallId, Direction, Context, Campaign, CallingNumber, DurationS, Disposition, Subject, Script,
     Prerecorded, CalledParty, CallerIdName, CallerIdProof, TransferredTo, Channel, Purpose, Technology, State, Zip, TimeZone,
     Agent,
+    /// These show whether the number was dialed. The first three are from Asterisk's CDR.
+    Application, SourceChannel, DestinationChannel, WasDialed,
     /// These put a call's brand or address in doubt if they differ from it.
     PossibleBrand, PossibleAddress,
     // Reassigned numbers. `NotReassigned` has the opposite answers.

@@ -169,7 +169,8 @@ impl Layout {
                     "only a call log has dispositions, and none can be empty or a phone number".into(),
                 ));
             }
-            if *meaning != DispositionMeaning::DoNotCall && crate::is_stop_disposition(value) {
+            let is_ordinary = matches!(meaning, DispositionMeaning::Other | DispositionMeaning::WrongNumber);
+            if is_ordinary && crate::is_stop_disposition(value) {
                 return Err(invalid(format!("the disposition {value:?} says not to call, and can mean nothing else")));
             }
         }

@@ -6,7 +6,7 @@ use super::sample::{ColumnSample, sample};
 use super::{Column, Field, Layout, RowFilter, ValueFormats, calls, exemptions, phones, saved};
 use crate::header::{self, Header};
 use crate::name::some_of;
-use crate::{FileKind, Options, REASON_COLUMN, plain_name};
+use crate::{FileKind, Options, REJECT_COLUMNS, plain_name};
 
 /// A proposed layout for a table.
 pub(crate) struct Proposal {
@@ -100,7 +100,9 @@ impl Proposal {
             {
                 Column { name: name.clone(), ..*saved }
             }
-            None if name == REASON_COLUMN => Column { name: name.clone(), field: Field::Ignore, phone_column: None },
+            None if REJECT_COLUMNS.contains(&name.as_str()) => {
+                Column { name: name.clone(), field: Field::Ignore, phone_column: None }
+            }
             _ => Column { name: name.clone(), field: Field::Undecided, phone_column: None },
         };
         layout.columns = header.names.iter().enumerate().map(column).collect();

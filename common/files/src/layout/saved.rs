@@ -37,11 +37,11 @@ pub(super) fn propose(head: &[u8], options: &Options) -> Result<Option<Proposal>
 
 fn find_header(head: &[u8], layout: &Layout) -> Option<Header> {
     let names = || layout.columns.iter().map(|column| plain_name(&column.name));
-    // A corrected reject file has one more column.
+    // A corrected reject file has more columns.
     let is_same = |row: &Header| {
-        let has_reason =
-            row.names.len() > layout.columns.len() && row.names.last().is_some_and(|name| name == crate::REASON_COLUMN);
-        row.names[..row.names.len() - usize::from(has_reason)].iter().map(|name| plain_name(name)).eq(names())
+        let extra = row.names.iter().skip(layout.columns.len()).rev();
+        let added = extra.take_while(|name| crate::REJECT_COLUMNS.contains(&name.as_str())).count();
+        row.names[..row.names.len() - added].iter().map(|name| plain_name(name)).eq(names())
     };
     header::find_matching(head, layout.header_row, is_same)
 }

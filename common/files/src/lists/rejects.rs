@@ -4,6 +4,8 @@ use crate::spreadsheet::harmless;
 
 /// The last column of a reject file. Imports ignore it.
 pub const REASON_COLUMN: &str = "rejected_because";
+/// The columns that a call log's reject file adds: the import that rejected a row, its line in that import, and the reason.
+pub const REJECT_COLUMNS: [&str; 3] = ["rejected_in_import", "rejected_on_line", REASON_COLUMN];
 /// The column name for a file without a header.
 const ONLY_COLUMN: &str = "phone_number";
 

@@ -4,6 +4,7 @@
 mod call_kind;
 mod call_remarks;
 mod call_selection;
+mod dialing;
 mod filler;
 mod lead_marks;
 mod leads;

@@ -31,6 +31,9 @@ pub struct TenantOptions {
     /// The legal name of the company, for reports.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub company_name: String,
+    /// The IANA name of the company's time zone, for reports. Needs feature level 7.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub time_zone: String,
     /// The settings for calling hours and consent.
     #[serde(skip_serializing_if = "PolicySettings::is_default")]
     pub policies: PolicySettings,

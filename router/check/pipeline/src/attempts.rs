@@ -20,7 +20,7 @@ const MIN_WAIT: Duration = Duration::from_millis(100);
 
 /// What a client does with a result. A call's random ID makes its reservation idempotent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Intent {
+pub enum Intent {
     Check,
     /// It calls the number if it is CLEAR.
     Call(u64),

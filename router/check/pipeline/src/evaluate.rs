@@ -163,6 +163,7 @@ async fn write_audit_record(
             api: context.ticket.0.api.as_str(),
             numbers: lookup.numbers,
             evaluations: &evaluations,
+            intents: lookup.intents,
             call_later: lookup.call_later,
             will_retry: lookup.retry_at.is_some(),
             revision: view.revision,

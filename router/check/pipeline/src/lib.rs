@@ -41,6 +41,7 @@ use dnc_core::catalog::access::ApiKey;
 
 use self::admission::{Admission, Connections};
 pub use self::admission::{ConnectionSlot, Overloaded};
+pub use self::attempts::Intent;
 use self::authentication::Authentication;
 pub use self::authentication::{
     AuthError, AuthMode, PeerState, Session, TenantLimit, bearer_credential, jwt, required_access,

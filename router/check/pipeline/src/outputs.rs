@@ -15,6 +15,8 @@ use dnc_read::route::Evaluations;
 use futures::future::BoxFuture;
 use tokio::time::Instant;
 
+use crate::Intent;
+
 /// The destinations of a check's results.
 #[derive(Clone)]
 pub struct Outputs {
@@ -108,6 +110,8 @@ pub struct CheckRecord<'a> {
     pub numbers: &'a [PhoneNumber],
     /// One evaluation for each number.
     pub evaluations: &'a Evaluations,
+    /// What the client does with each number's result. Empty if no call follows.
+    pub intents: &'a [Intent],
     /// Whether `unavailable` results will be retried, and so are not final.
     pub will_retry: bool,
     /// Whether the calls will be made later, so that calling hours at the time of the check do not apply.

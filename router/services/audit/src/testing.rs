@@ -54,6 +54,7 @@ pub async fn record_checks_at(audit: &Audit, tenant: TenantId, at_ms: u64, numbe
         call_later: false,
         numbers: &numbers,
         evaluations: &Evaluations::uniform(evaluation, numbers.len()),
+        intents: &[],
         will_retry: false,
         revision: 7,
         at_ms,

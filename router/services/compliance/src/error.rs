@@ -33,6 +33,16 @@ pub enum Error {
     #[error("this import is not a call log")]
     #[failure(kind = Precondition, code = "not_a_call_log")]
     NotCallLog,
+    /// Reference: A finding does not exist, or its facts have changed since it was listed; list the findings again.
+    #[error(
+        "the finding {0} does not exist, or its facts have changed, so nothing was recorded; list the findings again"
+    )]
+    #[failure(kind = Precondition, code = "finding_changed", params(id = _0))]
+    FindingChanged(String),
+    /// Reference: No written DNC policy is stored for this day.
+    #[error("no written DNC policy is stored for this day")]
+    #[failure(kind = NotFound, code = "policy_document_not_found")]
+    NoPolicyDocument,
 }
 
 impl From<tokio::task::JoinError> for Error {

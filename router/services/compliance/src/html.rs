@@ -7,9 +7,9 @@ use dnc_core::base::digits::thousands;
 pub const NOT_MET: &str = "NOT MET";
 pub const UNDETERMINED: &str = "cannot be determined";
 
-pub const REQUESTS_NOT_ENTERED: &str = "Requests not to be called that a call or a customer file of this period or earlier suggests, with no opt-out yet or none within 14 days";
+pub const REQUESTS_NOT_ENTERED: &str = "Requests not to be called that got no opt-out within 14 days";
 pub const DISMISSED_REQUESTS: &str = "Requests not to be called that were dismissed as misread, and never entered";
-pub const UNREAD_NOTES: &str = "Notes and unknown results in call logs, for any number, that may contain a request not to be called and are not confirmed as read (those sent by API count as one)";
+pub const UNREAD_NOTES: &str = "Notes and unknown dispositions in call logs that no one has confirmed reading";
 
 /// One table of a page.
 pub struct Table {
@@ -26,15 +26,6 @@ pub struct Summary {
     /// The CSS class: `bad` (a violation), `doubt` (a warning or an undetermined result) or empty.
     pub class: &'static str,
     pub lines: Vec<String>,
-}
-
-/// The CSS class of a cell that must stand out.
-pub fn status_class(cell: &str) -> Option<&'static str> {
-    match cell {
-        NOT_MET => Some("bad"),
-        UNDETERMINED => Some("doubt"),
-        _ => None,
-    }
 }
 
 pub fn is_time(cell: &str) -> bool {

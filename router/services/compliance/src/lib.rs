@@ -5,12 +5,16 @@
 //! [`ComplianceService`].
 
 mod api;
+mod calendar;
 mod calls;
 mod error;
 mod evidence;
 mod html;
 mod period;
+mod policy_document;
+mod record_gaps;
 mod report;
+mod reviews;
 #[cfg(test)]
 mod tests;
 mod unlogged;
@@ -24,8 +28,10 @@ use dnc_cluster::SharedCluster;
 use dnc_optouts::suppress::Suppressions;
 
 pub use self::api::ComplianceApi;
+pub use self::calendar::Calendar;
 pub use self::calls::import::{CallDestination, CallLog};
 pub use self::error::Error;
+pub use self::policy_document::MAX_DOCUMENT_BYTES;
 pub use self::report::page as report_page;
 use self::violations::Selection;
 

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use dnc_audit::Error;
-use dnc_audit::archive::name::BlockName;
+use dnc_audit::archive::name::{BlockName, RecordId};
 use dnc_audit::archive::{Log, LogOpening, Omissions, ScanScope};
 use dnc_audit::convert::{midnight_ms, millis};
 use dnc_clock::{DAY_MS, format_rfc3339};
@@ -13,13 +13,17 @@ use dnc_core::catalog::Catalog;
 use dnc_core::catalog::audit::RecordingMode;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proof::block::Block;
-use dnc_proof::entry::{CLUSTER, Gap, GapCause, RecordKind};
+use dnc_proof::entry::{CLUSTER, Gap, GapCause, RecordKind, whole_cluster};
 use dnc_proof::facts::RecordOutcome;
 use jiff::civil::Date;
 
 use crate::ComplianceService;
+use crate::calls::details::REVIEWED;
+use crate::policy_document::{self, DocumentVersion};
+use crate::record_gaps::RecordGap;
 use crate::violations::corrections::Corrections;
 use crate::violations::number_records::CheckGap;
+use crate::violations::review::{FindingId, Review};
 use crate::violations::{CHECK_VALIDITY_MS, MAX_SPREAD_MS, OpenRequest, ReportItem, UndeterminedCause, events};
 
 /// The log's first entry is dated up to this long after recording starts.
@@ -42,6 +46,13 @@ pub struct Period {
     pub coverage: LogCoverage,
     pub corrections: Corrections,
     pub omissions: Omissions,
+    /// The end of the latest gap from the period's start on, after which a restored cluster took over the archive.
+    pub restored_ms: Option<u64>,
+    /// The count of the tenant's erased records, of any period.
+    pub erased_records: u64,
+    pub policy_documents: Vec<DocumentVersion>,
+    /// The latest review of each gap.
+    gap_reviews: BTreeMap<FindingId, Review>,
     /// Maps the time of each change of the audit policy to whether recording was off from then on.
     recording: BTreeMap<u64, bool>,
 }
@@ -112,8 +123,21 @@ impl ComplianceService {
         coverage.unlogged.retain(|[_, until_ms]| *until_ms > created_ms);
         #[cfg(test)]
         let coverage = self.coverage.clone().unwrap_or(coverage);
-        let (omissions, (corrections, recording)) = (Omissions { behind, ..Omissions::default() }, Default::default());
-        Ok(Period { times, chosen_start_ms, coverage, corrections, omissions, recording })
+        let all = inventory.omissions(&ScanScope::new(dir, Date::MIN..=Date::MAX, None), log.size());
+        let restores = all.gaps.iter().filter(|gap| is_restore(gap) && coverage.is_affected_by(gap));
+        let restored_ms = restores.filter_map(|gap| gap.until.map(millis)).max().filter(|ms| ms >= times.start());
+        Ok(Period {
+            times,
+            chosen_start_ms,
+            coverage,
+            corrections: Corrections::default(),
+            omissions: Omissions { behind, ..Omissions::default() },
+            restored_ms,
+            erased_records: all.erased_records,
+            policy_documents: Vec::new(),
+            gap_reviews: BTreeMap::new(),
+            recording: BTreeMap::new(),
+        })
     }
 
     /// Searches the cluster's changes backward from the day of the tenant's first one.
@@ -173,6 +197,38 @@ impl Period {
             .filter_map(|(at_ms, outcome)| Some((at_ms, outcome.details.get("recording")?)));
         self.recording.extend(settings.map(|(at_ms, recording)| (at_ms, recording == RecordingMode::Off.as_str())));
         self.corrections.add_changes((name, block), outcomes, &self.times);
+        if outcomes.iter().any(|outcome| [REVIEWED, policy_document::STORED].contains(&&*outcome.event)) {
+            for (row, (at_ms, outcome)) in events::timed_outcomes(block, outcomes).enumerate() {
+                self.policy_documents.extend(DocumentVersion::from_record(at_ms, outcome));
+                let review = Review::from_record(RecordId(name.index, row), at_ms, outcome);
+                if let Some(review) = review.filter(|review| outcome.event == REVIEWED && review.call.is_none())
+                    && self.gap_reviews.get(&review.finding).is_none_or(|latest| *latest < review)
+                {
+                    self.gap_reviews.insert(review.finding, review);
+                }
+            }
+        }
+    }
+
+    pub fn with_review(&self, gap: RecordGap) -> RecordGap {
+        RecordGap { review: self.gap_reviews.get(&gap.id).cloned(), ..gap }
+    }
+
+    pub fn erasures(&self) -> RecordGap {
+        RecordGap::erasures(self.erased_records, self.coverage.start_ms)
+    }
+
+    /// The times that the log was closed, from the period's start on.
+    pub fn closures(&self) -> impl Iterator<Item = RecordGap> {
+        let later =
+            self.coverage.unlogged.iter().filter(|[from_ms, until_ms]| *from_ms > 0 && until_ms >= self.times.start());
+        later.map(|span| RecordGap::closed_log(*span, span[0] > *self.times.end()))
+    }
+
+    /// Whether the period starts before the log does, and the system ran then or the user asked for that time.
+    pub fn starts_before_log(&self) -> bool {
+        (self.coverage.lacks_start() && *self.times.start() <= self.coverage.start_ms)
+            || self.chosen_start_ms.unwrap_or(*self.times.end()) < self.coverage.start_ms
     }
 
     /// Whether an item counts in this period. A request from an earlier system is not late once it has its opt-out.
@@ -187,7 +243,8 @@ impl Period {
         // Scans include the day after the period, whose checks do not matter.
         let end_ms = self.times.end().saturating_add(MAX_SPREAD_MS);
         gaps.retain(|gap| {
-            self.coverage.is_affected_by(gap) && (gap.cause == GapCause::Lost || millis(gap.from) <= end_ms)
+            let may_be_later = gap.cause == GapCause::Lost && !is_restore(gap);
+            self.coverage.is_affected_by(gap) && (may_be_later || millis(gap.from) <= end_ms)
         });
         self.omissions.merge(&Omissions { gaps, ..omissions.clone() });
     }
@@ -237,10 +294,12 @@ impl Period {
         })
     }
 
-    /// The end of the latest gap that a restore or a lost shard left in the 31 days before the period.
-    pub fn earlier_loss(&self) -> Option<jiff::Timestamp> {
+    /// The end of the latest gap that a restore or a lost shard left in the 31 days before the period, or that a restore
+    /// left after it.
+    pub fn loss_outside(&self) -> Option<jiff::Timestamp> {
         let lost = self.omissions.gaps.iter().filter(|gap| gap.cause == GapCause::Lost);
-        lost.filter_map(|gap| gap.until).filter(|until| millis(*until) < *self.times.start()).max()
+        let earlier = lost.filter_map(|gap| gap.until).filter(|until| millis(*until) < *self.times.start()).max();
+        self.restored_ms.filter(|ms| ms > self.times.end()).map(dnc_clock::timestamp_at).or(earlier)
     }
 
     /// The count of call notes from this period or earlier that nobody has confirmed reading.
@@ -280,6 +339,12 @@ pub fn unread_note(count: u64) -> Option<Diagnostic> {
             "call log rows that may be calls, but were rejected or filtered out and not evaluated: {count}"
         ))
     })
+}
+
+/// Whether the archive was intact, and only lacks what the lost cluster had not archived yet. The restored shards have
+/// the opt-outs of that time.
+pub fn is_restore(gap: &Gap) -> bool {
+    gap.cause == GapCause::Lost && gap.run == whole_cluster::TAKE_OVER
 }
 
 fn overlaps([from_ms, until_ms]: [u64; 2], times: &RangeInclusive<u64>) -> bool {

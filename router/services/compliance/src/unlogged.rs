@@ -1,5 +1,5 @@
-//! Reads from the shards the opt-outs, refusals and removals that were entered while the audit log was closed. They can
-//! amend a call that was reported earlier.
+//! Reads from the shards the opt-outs, refusals and removals that were entered while the audit log was closed, or just
+//! before a restore. They can amend a call that was reported earlier.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,7 +25,7 @@ use crate::violations::facts::{ScopeHash, TextHash};
 const MAX_NUMBERS_PER_QUERY: usize = 2_000;
 
 impl ComplianceService {
-    /// Returns all stored entries of these numbers if the log was ever closed, and otherwise none. The matcher drops
+    /// Returns all stored entries of these numbers if the log may lack some, and otherwise none. The matcher drops
     /// those that the log has too.
     pub(crate) async fn unlogged_events(
         &self,
@@ -34,7 +34,8 @@ impl ComplianceService {
         numbers: impl IntoIterator<Item = u64>,
     ) -> Result<Vec<ReportEvent>, Error> {
         let (catalog, mut events) = (&self.cluster.snapshot().catalog, Vec::new());
-        let reopened_ms = period.coverage.last_reopened_ms().filter(|_| catalog.level >= LEVEL_5);
+        let reopened_ms =
+            period.coverage.last_reopened_ms().max(period.restored_ms).filter(|_| catalog.level >= LEVEL_5);
         let Some((reopened_ms, owner)) = reopened_ms.zip(catalog.tenants.get(&tenant)) else { return Ok(events) };
         let mut by_shard = BTreeMap::<_, Vec<_>>::new();
         for number in BTreeSet::from_iter(numbers).into_iter().flat_map(PhoneNumber::from_u64) {

@@ -41,6 +41,11 @@ fn repeated_opt_outs(job: &Job) -> Option<Diagnostic> {
     )))
 }
 
+/// The ID of a job's first generation.
+fn first_id(request_id: RequestId, identity: &str) -> u128 {
+    request_id.namespaced(identity.as_bytes()).0 & !GENERATION_MASK
+}
+
 impl History {
     /// Starts or resumes a job's record. The ID is empty if the cluster cannot keep one, which must not stop the job.
     pub async fn start(
@@ -134,7 +139,7 @@ impl History {
         self.require_ready().await?;
         let (sha256, source, mode) = (&details.sha256, &details.source, (details.replace, details.withdrawals_only));
         let identity = format!("{} {sha256} {} {} {source}", kind.as_str(), mode.0, mode.1);
-        let first = request_id.namespaced(identity.as_bytes()).0 & !GENERATION_MASK;
+        let first = first_id(request_id, if kind == JobKind::Scrub { kind.as_str() } else { &identity });
         for id in (first..=first | GENERATION_MASK).map(RequestId) {
             let new = Job { details: details.clone(), ..Job::new(id, tenant, kind, now_ms()) };
             // Each run of an exemption import can withdraw exemptions, so an undo needs the times of the latest one.
@@ -175,6 +180,11 @@ impl History {
         let id = parse_id("import_id", import_id)?;
         self.require_ready().await?;
         self.read(tenant, id).await?.filter(|job| job.kind != JobKind::Untracked).ok_or(Error::UnknownImport)
+    }
+
+    /// The record of the scrub whose checks have this ID. Those of release 0.4 and earlier cannot be found.
+    pub async fn find_scrub(&self, tenant: TenantId, scrub_id: RequestId) -> Result<Option<Job>, Error> {
+        self.read(tenant, RequestId(first_id(scrub_id, JobKind::Scrub.as_str()))).await
     }
 
     pub async fn list(

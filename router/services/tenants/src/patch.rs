@@ -5,7 +5,7 @@
 //! *loosens* the settings if it can turn a listed number CLEAR. An audit policy's `hold` is a legal hold.
 
 use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
-use dnc_core::base::release::LEVEL_6;
+use dnc_core::base::release::{LEVEL_6, LEVEL_7};
 use dnc_core::base::scope_name::DeclaredNames;
 use dnc_core::catalog::access::{Access, Principal};
 use dnc_core::catalog::audit::{RecordingMode, TenantAuditPolicy};
@@ -61,6 +61,9 @@ pub fn build(
     terms::unsubscribe(&mut new_terms.subscriptions, catalog, &request.drops)?;
     patch.options = Some(patched_options(catalog, tenant, &new_terms, request, today)?)
         .filter(|options| *options != tenant.options);
+    if catalog.level < LEVEL_7 && request.time_zone.as_ref().is_some_and(|name| !name.is_empty()) {
+        return Err(CatalogRejection::LevelTooLow { current: catalog.level, needed: LEVEL_7 }.into());
+    }
     patch.audit = request.audit.as_ref().map(|audit| patched_audit_policy(tenant.audit.clone(), audit)).transpose()?;
     for (name, stage) in &request.rollout {
         let stage = (stage != RolloutStage::ENFORCE).then(|| stage.parse::<RolloutStage>()).transpose();
@@ -103,6 +106,7 @@ fn changes_options(request: &TenantSettingsPatch) -> bool {
     names.iter().any(|names| !names.is_empty())
         || request.opt_outs_across_campaigns.is_some()
         || request.company_name.is_some()
+        || request.time_zone.is_some()
         || !request.exemption_max_age_days.is_empty()
 }
 
@@ -145,6 +149,12 @@ fn patched_options(
     if let Some(name) = &request.company_name {
         InvalidField::check_len("company_name", name, MAX_ID_BYTES)?;
         name.trim().clone_into(&mut options.company_name);
+    }
+    if let Some(name) = &request.time_zone {
+        let known = jiff::tz::TimeZone::get(name).ok().and_then(|zone| zone.iana_name().map(String::from));
+        options.time_zone = known
+            .or_else(|| name.is_empty().then(String::new))
+            .ok_or_else(|| InvalidField::new("time_zone", "must be a time zone such as America/Chicago"))?;
     }
     if let Some(reason) = &request.suspended {
         InvalidField::check_len("suspended", reason, MAX_ID_BYTES)?;

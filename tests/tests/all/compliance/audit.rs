@@ -86,10 +86,10 @@ async fn proof_verifies_offline_and_witness_detects_archive_rollback() -> Result
     let history = ["CLEAR", "federal version", "opt_out_added", "added_by=agent-7", "c-1"];
     expect_cli(&cluster, &format!("audit history {number}"), 0, &history).await?;
     expect_cli(&cluster, "audit search --cluster", 0, &["audit_opened", "version_activated", "sync_ended"]).await?;
-    expect_cli(&cluster, "report --html report.html", 0, &["Violations: Called after an opt-out", "c-1"]).await?;
+    expect_cli(&cluster, "report --html report.html", 0, &["Called after an opt-out", "c-1"]).await?;
     ensure!(
         std::fs::read_to_string(cluster.dir().join("report.html"))?
-            .contains("<td>Called after an opt-out (the consumer had asked not to be called)</td>")
+            .contains("<td>Called after an opt-out (the consumer had asked not to be called). Rule: 16 CFR")
     );
     expect_cli(&cluster, "audit export --kind checks", 0, &["id,at,event", &number]).await?;
     expect_cli(&cluster, &format!("audit prove {number} proof.json"), 0, &[": proof of record"]).await?;

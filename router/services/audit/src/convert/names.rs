@@ -21,5 +21,7 @@ pub const VALID_UNTIL: &str = "valid_until";
 pub const MISSING_FIELDS: &str = "missing_fields";
 /// Set if an opt-out names a brand or campaign that its tenant had not declared, and so applied to all calls.
 pub const UNDECLARED_SCOPE: &str = "scope_undeclared";
+/// Set in the context of a check that the client waited for before it dialed, as at the gate.
+pub const BEFORE_DIALING: &str = "before_dialing";
 /// Set if an opt-out was removed by an undo.
 pub const UNDONE: &str = "undone";

@@ -41,6 +41,7 @@ pub(super) fn patch_outcome(patch: &SettingsPatch, catalog: &Catalog) -> RecordO
         .with("exemption_sources", list(sources.collect()))
         .with("suspended", options.suspended.as_deref().unwrap_or_default())
         .with("company_name", &options.company_name)
+        .with("time_zone", &options.time_zone)
         .with("require_tenant", options.require_tenant)
 }
 

@@ -9,6 +9,7 @@ use dnc_cluster::actor;
 use dnc_core::base::ids::TenantId;
 use dnc_core::policy::{Address, CallOptions};
 use dnc_core::verdict::{Cause, Verdict};
+use dnc_pipeline::Intent;
 use dnc_proof::entry::RecordKind;
 use dnc_proof::facts::{Fact, RecordContext, RecordOutcome};
 use dnc_proof::records::{Record, Records, RecordsBuilder};
@@ -172,10 +173,11 @@ impl BatchBuilder {
                 continue;
             }
             let outcome = checks.intern_outcome(&distinct[index], hours, policies.consent(index), &mut bytes);
-            if ids_per_number || !has_head || !record.addresses.is_empty() {
+            if ids_per_number || !has_head || !record.addresses.is_empty() || !record.intents.is_empty() {
                 let ids = &record.ids[if ids_per_number { next - 1 } else { 0 }];
                 let address = record.addresses.get(next - 1).unwrap_or(&record.options.address);
-                let context = checks.intern_context(record, ids, address, &mut bytes);
+                let is_for_call = record.intents.get(next - 1).is_some_and(|intent| *intent != Intent::Check);
+                let context = checks.intern_context(record, (ids, address, is_for_call), &mut bytes);
                 checks.records.start_head(record.at_ms, record.micros, context, ids.call_id);
                 (has_head, bytes) = (true, bytes + HEAD_BYTES + ids.call_id.len());
             }
@@ -247,14 +249,14 @@ impl TenantChecks {
     fn intern_context(
         &mut self,
         record: &CheckRecord<'_>,
-        ids: &AuditIds<'_>,
-        address: &Address,
+        (ids, address, is_for_call): (&AuditIds<'_>, &Address, bool),
         bytes: &mut usize,
     ) -> u32 {
         let [brand, campaign] =
             [&record.scope.brand, &record.scope.campaign].map(|value| value.as_deref().unwrap_or(""));
         self.key_buffer.clear();
         self.key_buffer.extend_from_slice(&record.revision.to_le_bytes());
+        self.key_buffer.push(is_for_call.into());
         for field in [ids.key, ids.checked_by, brand, campaign, record.api] {
             // The separator never occurs in UTF-8.
             self.key_buffer.push(0xff);
@@ -266,6 +268,8 @@ impl TenantChecks {
         if let Some(index) = self.contexts.get(&self.key_buffer).and_then(|all| all.get(&options)) {
             return *index;
         }
+        let mut call = convert::policy::stated_facts(options);
+        call.extend(is_for_call.then(|| (convert::BEFORE_DIALING.into(), true.to_string())));
         let context = RecordContext {
             key: ids.key.into(),
             checked_by: ids.checked_by.into(),
@@ -274,7 +278,7 @@ impl TenantChecks {
             router: actor::router_name().into(),
             api: record.api.into(),
             revision: record.revision,
-            call: convert::policy::stated_facts(options),
+            call,
         };
         *bytes += TEXT_BYTES + self.key_buffer.len();
         let index = self.records.add_context(context.encode());

@@ -12,7 +12,7 @@ use dnc_proto::v1;
 use dnc_stats::{Period, ReportScope};
 use futures::future::BoxFuture;
 
-use crate::{CallDestination, CallLog, ComplianceApi, ComplianceService};
+use crate::{Calendar, CallDestination, CallLog, ComplianceApi, ComplianceService};
 
 impl ComplianceApi {
     pub(crate) async fn release_attempt(
@@ -68,6 +68,7 @@ impl ComplianceApi {
         request: v1::ComplianceRequest,
     ) -> Result<v1::ComplianceReport> {
         let period = Period::parse(&request.start_date, &request.end_date)?;
+        let calendar = Calendar::parse(&request.start_date, &request.end_date, &request.time_zone)?;
         let scope = ReportScope::for_request(tenant, request.all_tenants)?;
         let timeout = ComplianceService::report_timeout(request.audit_time_s)?;
         let mut report = self.reports.compliance(scope, period).await?;
@@ -75,9 +76,19 @@ impl ComplianceApi {
             let snapshot = call.cluster.snapshot();
             report.company_name =
                 snapshot.view.tenant(tenant).map(|tenant| tenant.options.company_name.clone()).unwrap_or_default();
-            report.audit = self.compliance.report(tenant, &report, request.default_start, timeout).await;
+            report.audit = self.compliance.report(tenant, (&report, &calendar), request.default_start, timeout).await;
         }
         Ok(report)
+    }
+
+    pub(crate) async fn store_policy_document(
+        &self,
+        call: &Call,
+        tenant: TenantId,
+        request: v1::StorePolicyDocumentRequest,
+    ) -> Result<v1::PolicyDocument> {
+        let deadline = tokio::time::Instant::now() + call.settings.write_timeout;
+        Ok(self.compliance.store_policy_document(tenant, request, deadline).await?)
     }
 
     pub(crate) async fn list_violations(
@@ -86,8 +97,8 @@ impl ComplianceApi {
         tenant: TenantId,
         request: v1::ListViolationsRequest,
     ) -> Result<v1::ListViolationsResponse> {
-        let period = Period::parse(&request.start_date, &request.end_date)?;
-        Ok(self.compliance.violations(tenant, period.first()..=period.last(), request).await?)
+        let calendar = Calendar::parse(&request.start_date, &request.end_date, &request.time_zone)?;
+        Ok(self.compliance.violations(tenant, calendar, request).await?)
     }
 
     pub(crate) async fn violations_file(
@@ -96,12 +107,12 @@ impl ComplianceApi {
         tenant: TenantId,
         request: v1::ExportViolationsRequest,
     ) -> Result<Export> {
-        let period = Period::parse(&request.start_date, &request.end_date)?;
+        let calendar = Calendar::parse(&request.start_date, &request.end_date, &request.time_zone)?;
         Ok(self
             .compliance
             .export_violations(
                 tenant,
-                period.first()..=period.last(),
+                calendar,
                 request.default_start,
                 crate::Selection::from_flags(request.undetermined, request.policy_warnings)?,
             )

@@ -22,7 +22,7 @@ use crate::ComplianceApi;
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct ComplianceParams {
-    /// The first day of the period (UTC).
+    /// The first day of the period.
     #[serde(default)]
     #[param(required = true, format = Date)]
     start_date: String,
@@ -40,6 +40,10 @@ pub struct ComplianceParams {
     /// Set if the user chose no start. The time before a new cluster existed then does not count as an omission.
     #[serde(default)]
     default_start: bool,
+    /// The time zone of the days in `audit`, such as `America/Chicago` (default: UTC).
+    #[serde(default)]
+    #[param(max_length = 64)]
+    time_zone: String,
     /// `json` (the default), or `html` for a printable page.
     #[serde(default)]
     #[param(pattern = "^(json|html)?$")]
@@ -68,12 +72,12 @@ pub async fn compliance(
     call: Call,
     Params(params): Params<ComplianceParams>,
 ) -> Result<Response, Problem> {
-    let ComplianceParams { start_date, end_date, all_tenants, default_start, audit_time_s, format } = params;
+    let ComplianceParams { start_date, end_date, all_tenants, default_start, audit_time_s, time_zone, format } = params;
     if !["", "json", "html"].contains(&format.as_str()) {
         return Err(Problem::field("format", &InvalidField::new("format", "must be json or html")));
     }
     let tenant = call.tenant_or_all(all_tenants).map_err(parameter_problem)?;
-    let request = v1::ComplianceRequest { start_date, end_date, all_tenants, default_start, audit_time_s };
+    let request = v1::ComplianceRequest { start_date, end_date, all_tenants, default_start, audit_time_s, time_zone };
     let report = api.get_compliance(&call, tenant, request).await.map_err(parameter_problem)?;
     if format != "html" {
         return Ok(Json(report).into_response());
@@ -91,11 +95,12 @@ pub async fn compliance(
     operation_id = "export_violations",
     tag = "report",
     params(
-        ("start_date" = String, Query, format = Date, description = "The first day of the period (UTC)."),
+        ("start_date" = String, Query, format = Date, description = "The first day of the period."),
         ("end_date" = String, Query, format = Date, description = "The last day of the period. A period can have at most 400 days."),
         ("undetermined" = Option<bool>, Query, nullable = false, description = "Exports the calls that cannot be determined, instead of the violations."),
         ("policy_warnings" = Option<bool>, Query, nullable = false, description = "Exports the calls that were or may have been outside calling hours or without consent, instead of the violations."),
         ("default_start" = Option<bool>, Query, nullable = false, description = "Set if the user chose no start. The time before a new cluster existed then does not count as an omission."),
+        ("time_zone" = Option<String>, Query, nullable = false, max_length = 64, description = "The time zone of the days, such as `America/Chicago` (default: UTC)."),
         TenantHeader
     ),
     responses(

@@ -19,12 +19,16 @@ pub const STOP_DISPOSITION: &str = "call_asked_to_stop";
 pub const WRONG_NUMBER: &str = "call_wrong_number";
 /// An allowed call was not made, and its reserved attempt was freed.
 pub const NOT_DIALED: &str = "call_not_dialed";
+/// A person has explained or confirmed a finding.
+pub const REVIEWED: &str = "finding_reviewed";
 /// The gate records this.
 pub const ROLLOUT_PASS: &str = "call_let_pass";
 
 // Details of a finished call log.
 pub const UNREAD_NOTES: &str = "unread_notes";
 pub const FIRST_NOTE_AT: &str = "first_note_at";
+/// Set if each call with such a note has [`HAS_NOTE`].
+pub const NOTES_MARKED: &str = "notes_marked";
 /// The random ID of the router process that wrote or confirmed a [`super::direct::Marker`].
 pub const PROCESS: &str = "process";
 
@@ -32,6 +36,11 @@ pub const PROCESS: &str = "process";
 pub const REPORTED_AT: &str = "reported_at";
 pub const IMPORT_ID: &str = "import_id";
 pub const FILE: &str = "file";
+/// The start of the file's SHA-256.
+pub const FILE_CHECKSUM: &str = "file_checksum";
+/// For a row of a reject file, the import that first rejected it.
+pub const REJECTED_IMPORT: &str = "rejected_import";
+pub const HAS_NOTE: &str = "has_note";
 /// Set if the file is a corrected reject file, whose lines are those of the original log.
 pub const FROM_REJECTS: &str = "from_reject_file";
 /// Set if the user chose to ignore a column of the file.

@@ -20,7 +20,8 @@ pub fn set_default(call: &mut MadeCall, setting: &str) -> Result<Field, Diagnost
         || matches!(
             field,
             Field::CalledAt | Field::Date | Field::CallId | Field::Direction | Field::Context | Field::PossibleAddress
-        );
+        )
+        || (Field::Application..=Field::WasDialed).contains(&field);
     if is_per_row || !set_field(call, field, value.trim()) {
         let field = field.name();
         Err(reason!("invalid_default_value", field).message(format!("{field} cannot have this value")))

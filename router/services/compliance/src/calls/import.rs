@@ -8,7 +8,7 @@ use dnc_core::base::failure::InvalidField;
 use dnc_core::base::ids::RequestId;
 use dnc_core::shard::job::OPT_OUTS_COUNT;
 use dnc_diagnostic::{Diagnose, Diagnostic, Param, ToParam, reason};
-use dnc_files::{ReadAs, RejectTable};
+use dnc_files::{REJECT_COLUMNS, ReadAs, RejectTable};
 use dnc_imports::upload::describe;
 use dnc_proto::v1::{self, ReportCallLogRequest, ReportCallsResponse, UploadColumn, UploadLine, UploadResult};
 use futures::future::BoxFuture;
@@ -17,7 +17,7 @@ use tokio::task::spawn_blocking;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::RowKind;
-use super::log_reader::{RowReader, for_each_record};
+use super::log_reader::{RowReader, for_each_record, own_cells};
 use super::replacement::ReplacedImport;
 use crate::Error;
 use crate::violations::UndeterminedCause;
@@ -95,7 +95,8 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
         send_progress(cluster, &import_id, Default::default()).await?;
         let default_fields = reader.default_fields.clone();
         let (sender, mut batches) = mpsc::channel(1);
-        let reader = spawn_blocking(move || log.read(reader, &table, &sender));
+        let own_id = import_id.clone();
+        let reader = spawn_blocking(move || log.read(reader, (&table, &own_id), &sender));
         let (mut total, mut unread, mut inbound) = (ReportCallsResponse::default(), 0, 0);
         while let Some(batch) = batches.recv().await {
             unread += batch.unread_rows.len() as u64;
@@ -127,7 +128,7 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
         }
         result.diagnostics.extend(diagnostics.into_iter().chain(notes(&total, unread, inbound)));
         result.diagnostics.extend(super::requests::notes(reader.requests, &total, (dry_run, no_opt_outs)));
-        let skipped = unread.saturating_sub(result.rejected);
+        let skipped = unread.saturating_sub(result.rejected) + total.not_dialed;
         let counts = [
             ("applied", result.applied),
             ("rejected", result.rejected),
@@ -197,7 +198,7 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
     fn read(
         mut self,
         mut reader: RowReader,
-        table: &ReadAs,
+        (table, import_id): (&ReadAs, &str),
         batches: &mpsc::Sender<ReportCallLogRequest>,
     ) -> Result<(UploadResult, RowReader), Error> {
         // The result lists all columns, so the summary need not name the called number's.
@@ -220,16 +221,25 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
                 _ if batches.is_closed() => return,
                 Some(kind) => Some(reader.unread_row(&record, kind, "")),
                 None => match reader.parse(&record) {
-                    Ok((call, line)) => {
+                    Ok((call, origin)) => {
                         result.valid += 1;
                         text_bytes += call.other_text.len();
+                        batch
+                            .calls_with_notes
+                            .extend(record.remarks.has_unread_note.then_some(batch.calls.len() as u32));
+                        if !origin.import.is_empty() {
+                            batch.rejected_imports.resize(batch.calls.len(), String::new());
+                            batch.rejected_imports.push(origin.import);
+                        }
                         batch.calls.push(call);
-                        batch.lines.push(line);
+                        batch.lines.push(origin.line);
                         None
                     }
                     Err(error) => {
                         let (line, row) = (record.line, reader.unread_row(&record, RowKind::Rejected, &error.code));
-                        rejects.add(record.named_cells(), &format!("line {}: {error}", row.line));
+                        let import = if row.rejected_import.is_empty() { import_id } else { &row.rejected_import };
+                        let origin = [(REJECT_COLUMNS[0], import), (REJECT_COLUMNS[1], &row.line.to_string())];
+                        rejects.add(own_cells(&record).chain(origin), &format!("line {}: {error}", row.line));
                         let item = UploadLine { line, error: error.to_string(), diagnostic: Some(error) };
                         result.lines.extend((result.lines.len() < MAX_LISTED_ERRORS).then_some(item));
                         Some(row)
@@ -294,6 +304,7 @@ async fn send_progress<D: CallDestination>(
 
 fn add(total: &mut ReportCallsResponse, more: ReportCallsResponse) {
     total.recorded += more.recorded;
+    total.not_dialed += more.not_dialed;
     total.listed += more.listed;
     total.repeated += more.repeated;
     total.changed += more.changed;
@@ -306,11 +317,17 @@ fn add(total: &mut ReportCallsResponse, more: ReportCallsResponse) {
 
 /// Describes the cluster's response to a log that has `unread` rejected and skipped rows. Its `inbound` ones need no fix.
 fn notes(total: &ReportCallsResponse, unread: u64, inbound: u64) -> Vec<Diagnostic> {
-    let &ReportCallsResponse { listed, repeated, changed, not_compared, .. } = total;
+    let &ReportCallsResponse { listed, repeated, changed, not_compared, not_dialed, .. } = total;
     let (unread_rows, lost) = (total.unread_rows.saturating_sub(inbound), unread.saturating_sub(total.unread_rows));
     let counts = [
         // Reference: Some calls went to a number that was LISTED at the time.
         (listed, reason!("calls_to_listed_numbers", count = listed), "calls to a number that was LISTED at the time"),
+        // Reference: Some rows are attempts that were not dialed, such as blocked ones, and do not count as calls.
+        (
+            not_dialed,
+            reason!("calls_not_dialed", count = not_dialed),
+            "attempts that were not dialed, and are not calls",
+        ),
         // Reference: Some calls were already reported, and count once.
         (repeated, reason!("calls_repeated", count = repeated), "calls that were already reported, and count once"),
         (

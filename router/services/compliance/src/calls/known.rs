@@ -20,7 +20,7 @@ use foldhash::HashMap;
 use foldhash::quality::FixedState;
 use tokio::time::{Instant, timeout_at};
 
-use super::details::{CALL, LINE};
+use super::details::{CALL, HAS_NOTE, LINE, REJECTED_IMPORT};
 use crate::ComplianceService;
 use crate::violations::events::decode_outcomes;
 
@@ -59,7 +59,8 @@ struct TenantCalls {
 
 impl Fingerprint {
     pub fn new(number: u64, id: &str, at_ms: u64, context: &RecordContext) -> Self {
-        let (hasher, details) = (FixedState::default(), context.call.iter().filter(|(name, _)| *name != LINE));
+        let (hasher, details) = (FixedState::default(), context.call.iter());
+        let details = details.filter(|(name, _)| ![LINE, REJECTED_IMPORT, HAS_NOTE].contains(&name.as_str()));
         let (second, day) = (at_ms / 1_000, at_ms / DAY_MS);
         let first = hasher.hash_one((second, &context.brand, &context.campaign));
         let facts = details.fold(first, |all, detail| hasher.hash_one((all, detail)));

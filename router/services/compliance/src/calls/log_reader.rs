@@ -7,9 +7,10 @@ use dnc_api::upload::UploadedFile;
 use dnc_audit::convert::{midnight_ms, millis};
 use dnc_clock::{DAY_MS, format_rfc3339};
 use dnc_core::base::failure::MAX_ID_BYTES;
+use dnc_core::base::ids::RequestId;
 use dnc_core::number::PhoneNumber;
 use dnc_diagnostic::{Diagnose, Diagnostic, reason};
-use dnc_files::{Field, LineError, ListFileError, REASON_COLUMN, ReadAs, Record, SkipReason, TimeParser, plain_name};
+use dnc_files::{Field, LineError, ListFileError, REJECT_COLUMNS, ReadAs, Record, SkipReason, TimeParser, plain_name};
 use dnc_proto::v1::{CallLogProgress, DatedRequest, MadeCall, UnreadCallRow};
 use jiff::Timestamp;
 
@@ -78,17 +79,33 @@ pub fn for_each_record(
     }
 }
 
-/// A row's line. In a reject file, that is its line in the original log.
-fn line_of(record: &Record) -> u32 {
-    let reason = record.named_cells().last().filter(|(name, _)| *name == REASON_COLUMN);
-    let original = reason.and_then(|(_, reason)| reason.strip_prefix("line ")?.split(':').next()?.parse().ok());
-    original.unwrap_or(record.line as u32)
+/// Where a row first appeared.
+pub struct RowOrigin {
+    /// Empty unless the row is from a reject file that names its import.
+    pub import: String,
+    pub line: u32,
+}
+
+impl RowOrigin {
+    pub fn of(record: &Record) -> Self {
+        let added = record.named_cells().skip(record.cells.len().saturating_sub(REJECT_COLUMNS.len()));
+        let [import, line, reason] =
+            REJECT_COLUMNS.map(|name| added.clone().find(|(column, _)| *column == name).map_or("", |(_, cell)| cell));
+        // The reject files of release 0.4 and earlier have the line only in their reason.
+        let line = line.parse().ok().or_else(|| reason.strip_prefix("line ")?.split(':').next()?.parse().ok());
+        let import = line.and_then(|_| import.parse::<RequestId>().ok());
+        Self { import: import.map(|id| id.to_string()).unwrap_or_default(), line: line.unwrap_or(record.line as u32) }
+    }
+}
+
+/// A row's cells, without those that a reject file adds.
+pub fn own_cells(record: &Record) -> impl Iterator<Item = (&str, &str)> + Clone {
+    record.named_cells().filter(|(name, _)| !REJECT_COLUMNS.contains(name))
 }
 
 /// The same for a row and its copy in a reject file. It has only 16 bits, so that it reveals no phone number.
 fn checksum(record: &Record) -> u32 {
-    let cells = record.named_cells().filter(|(name, _)| *name != REASON_COLUMN);
-    let text = Vec::from_iter(cells.flat_map(|(_, cell)| cell.bytes()).filter(u8::is_ascii_alphanumeric));
+    let text = Vec::from_iter(own_cells(record).flat_map(|(_, cell)| cell.bytes()).filter(u8::is_ascii_alphanumeric));
     u32::from(xxhash_rust::xxh3::xxh3_64(&text) as u16)
 }
 
@@ -166,8 +183,8 @@ impl RowReader {
         }
     }
 
-    /// Returns the call of a row that is not skipped, and its line if that is to be stored.
-    pub fn parse(&mut self, record: &Record) -> Result<(MadeCall, u32), Diagnostic> {
+    /// Returns the call of a row that is not skipped, and its origin. A line that is not to be stored is 0.
+    pub fn parse(&mut self, record: &Record) -> Result<(MadeCall, RowOrigin), Diagnostic> {
         let number = match (record.numbers.first(), record.error) {
             _ if record.skipped.is_some() => {
                 // Reference: An inbound call asks not to be called, but the caller's number is missing or invalid.
@@ -196,7 +213,7 @@ impl RowReader {
         let called_at = if lacks_seconds { time.strftime("%FT%RZ").to_string() } else { time.to_string() };
         let mut call = MadeCall { phone_number: number.to_string(), called_at, ..self.defaults.clone() };
         self.unclear_addresses += u64::from(!address::set_address(&mut call, record, *number, time));
-        call.other_text = record.other_text();
+        (call.other_text, call.not_dialed) = (record.other_text(), record.is_not_dialed());
         for (column, cell) in record.values().filter(|(column, _)| !column.field.is_address()) {
             if !fields::set_field(&mut call, column.field, cell) {
                 *self.truncated.entry(column.field).or_default() += 1;
@@ -221,7 +238,9 @@ impl RowReader {
         self.unmatched.remove(*number, time);
         self.ambiguous_times += u64::from(is_ambiguous);
         self.times_without_seconds += u64::from(lacks_seconds);
-        Ok((call, if lacks_seconds || record.line <= MAX_STORED_LINE { line_of(record) } else { 0 }))
+        let origin = RowOrigin::of(record);
+        let line = if lacks_seconds || record.line <= MAX_STORED_LINE { origin.line } else { 0 };
+        Ok((call, RowOrigin { line, ..origin }))
     }
 
     /// A column without a date that says not to call again. Its request counts as made during the call.
@@ -285,7 +304,7 @@ impl RowReader {
     /// Describes the log after its last row.
     pub fn progress(&self) -> CallLogProgress {
         let first_note_at = self.first_note.map(|time| time.to_string()).unwrap_or_default();
-        CallLogProgress { finished: true, unread_notes: self.unread_notes, first_note_at }
+        CallLogProgress { finished: true, unread_notes: self.unread_notes, first_note_at, marks_notes: true }
     }
 
     /// Its times are empty if not even its date can be read.
@@ -311,9 +330,11 @@ impl RowReader {
                 ahead_ms => (ahead_ms < DAY_MS).then(|| [times[0] - DAY_MS, times[0]]),
             });
         let [earliest, latest] = times.map(|times| times.map(format_rfc3339)).unwrap_or_default();
+        let RowOrigin { import, line } = RowOrigin::of(record);
         UnreadCallRow {
             kind: kind.as_str().into(),
-            line: line_of(record),
+            line,
+            rejected_import: import,
             phone_number: self.parties(record).first().map(PhoneNumber::to_string).unwrap_or_default(),
             call_id: call_id[..call_id.floor_char_boundary(MAX_ID_BYTES)].into(),
             earliest,

@@ -15,7 +15,7 @@ mod log_reader;
 mod policy;
 mod record;
 mod replacement;
-mod requests;
+pub mod requests;
 mod stand_in;
 pub mod verdict;
 
@@ -59,6 +59,7 @@ pub struct ReportedCall {
     number: PhoneNumber,
     at_ms: u64,
     lacks_seconds: bool,
+    is_dialed: bool,
     id: String,
     brand: String,
     possible_brand: String,
@@ -76,17 +77,23 @@ pub enum RowKind {
     Rejected,
     Filtered,
     Inbound,
+    /// An attempt that never reached the carrier. Needs feature level 7.
+    NotDialed,
 }
 
 impl RowKind {
     const EVENT_PREFIX: &str = "call_row_";
 
     pub fn as_str(self) -> &'static str {
-        ["rejected", "filtered", "inbound"][self as usize]
+        ["rejected", "filtered", "inbound", "not_dialed"][self as usize]
     }
 
     fn parse(name: &str) -> Option<Self> {
-        [Self::Rejected, Self::Filtered, Self::Inbound].into_iter().find(|kind| kind.as_str() == name)
+        [Self::Rejected, Self::Filtered, Self::Inbound, Self::NotDialed].into_iter().find(|kind| kind.as_str() == name)
+    }
+
+    fn event(self) -> String {
+        [Self::EVENT_PREFIX, self.as_str()].concat()
     }
 
     pub fn from_event(event: &str) -> Option<Self> {
@@ -177,6 +184,7 @@ impl ReportedCall {
             number,
             at_ms,
             lacks_seconds: at_ms.is_multiple_of(60_000) && !TimeParser::default().has_seconds(&call.called_at),
+            is_dialed: !call.not_dialed,
             id: call.call_id,
             brand: call.brand,
             possible_brand: call.possible_brand,

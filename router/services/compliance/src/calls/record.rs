@@ -7,8 +7,8 @@ use dnc_audit::convert;
 use dnc_clock::{DAY_MS, format_rfc3339};
 use dnc_cluster::actor;
 use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
-use dnc_core::base::ids::TenantId;
-use dnc_core::base::release::LEVEL_6;
+use dnc_core::base::ids::{RequestId, TenantId};
+use dnc_core::base::release::{LEVEL_6, LEVEL_7};
 use dnc_core::catalog::audit::Actor;
 use dnc_core::number::PhoneNumber;
 use dnc_core::shard::job::{Job, JobKind};
@@ -23,8 +23,9 @@ use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::details::{
-    COLUMNS, COLUMNS_IGNORED, DEFAULT_FIELDS, FILE, FIRST_NOTE_AT, FROM_REJECTS, IMPORT_ID, LINE, LOG_FINISHED,
-    LOG_STARTED, REPORTED_AT, STOP_DISPOSITION, UNREAD_NOTES, WRONG_NUMBER, flag,
+    COLUMNS, COLUMNS_IGNORED, DEFAULT_FIELDS, FILE, FILE_CHECKSUM, FIRST_NOTE_AT, FROM_REJECTS, HAS_NOTE, IMPORT_ID,
+    LINE, LOG_FINISHED, LOG_STARTED, NOTES_MARKED, REJECTED_IMPORT, REPORTED_AT, STOP_DISPOSITION, UNREAD_NOTES,
+    WRONG_NUMBER, flag,
 };
 use super::history::CallHistory;
 use super::known::Fingerprint;
@@ -37,9 +38,10 @@ const MAX_CALLS: usize = 10_000;
 const MAX_PART_CALLS: usize = 1_000;
 const MAX_PART_BYTES: usize = 256 << 10;
 const MAX_DEFAULT_FIELDS_BYTES: usize = 512;
+const FILE_CHECKSUM_LENGTH: usize = 32;
 
 /// The records of one request.
-pub(super) struct RecordBatch {
+pub(crate) struct RecordBatch {
     actor: Actor,
     import: Option<Job>,
     /// See [`COLUMNS`].
@@ -98,6 +100,8 @@ impl ComplianceService {
                 default_fields,
                 no_opt_outs,
                 replaces,
+                rejected_imports,
+                calls_with_notes,
             },
             deadline,
         ) = (request, Instant::now() + timeout);
@@ -105,6 +109,8 @@ impl ComplianceService {
         let counts = [
             ("calls", calls.len()),
             ("lines", lines.len()),
+            ("rejected_imports", rejected_imports.len()),
+            ("calls_with_notes", calls_with_notes.len()),
             ("unread_rows", unread_rows.len()),
             ("dated_requests", dated_requests.len()),
         ];
@@ -115,8 +121,11 @@ impl ComplianceService {
             return Err(InvalidField::new("lines", format!("must each be at most {}", i32::MAX)).into());
         }
         let dispositions = requests::dispositions(&self.cluster.snapshot().catalog, tenant);
-        let parse = |(index, mut call): (usize, _)| {
+        let (has_level_7, calls_with_notes) =
+            (self.cluster.snapshot().catalog.level >= LEVEL_7, BTreeSet::from_iter(calls_with_notes));
+        let parse = |(index, mut call): (usize, v1::MadeCall)| {
             requests::explain_disposition(&mut call, &dispositions);
+            call.not_dialed &= has_level_7;
             let mut call = ReportedCall::parse(call, actor.at_ms).map_err(|mut error| {
                 (error.field, error.detail) = ("calls", format!("call {index}: {error}"));
                 error
@@ -125,6 +134,9 @@ impl ComplianceService {
             let line =
                 lines.get(index).copied().filter(|line| *line > 0).or(call.lacks_seconds.then_some(index as u32 + 1));
             call.details.extend(line.map(|line| (LINE.into(), line.to_string())));
+            call.details.extend(rejected_imports.get(index).and_then(|id| rejected_import_detail(id)));
+            call.details
+                .extend(calls_with_notes.contains(&(index as u32)).then(|| (HAS_NOTE.into(), flag(true).into())));
             Ok::<_, InvalidField>(call)
         };
         let mut calls: Vec<ReportedCall> = calls.into_iter().enumerate().map(parse).collect::<Result<_, _>>()?;
@@ -155,6 +167,14 @@ impl ComplianceService {
             let mut response = v1::ReportCallsResponse { unread_rows: unread_rows.len() as u64, ..Default::default() };
             unread_rows.into_iter().try_for_each(|row| batch.add_row(row))?;
             dated_requests.iter().try_for_each(|request| batch.add_dated_request(request))?;
+            // Earlier releases do not know these records.
+            if history.snapshot.catalog.level >= LEVEL_6 {
+                batch.add_dispositions(&calls);
+            }
+            for attempt in calls.extract_if(.., |call| !call.is_dialed) {
+                response.not_dialed += 1;
+                batch.add_undialed(attempt);
+            }
             history.add_hints(&mut calls);
             let attempts = super::attempts::requests(&history.snapshot.view, tenant, &calls, log, batch.actor.at_ms);
             let fingerprints = batch.add_calls(calls, &history, &mut response);
@@ -174,7 +194,7 @@ impl ComplianceService {
         Ok(response)
     }
 
-    pub(super) fn start_records(&self, actor: Actor, import: Option<Job>) -> Result<RecordBatch, dnc_audit::Error> {
+    pub(crate) fn start_records(&self, actor: Actor, import: Option<Job>) -> Result<RecordBatch, dnc_audit::Error> {
         self.cluster.snapshot().catalog.audit.log.as_ref().ok_or(dnc_audit::Error::Closed)?;
         let layout = import.as_ref().and_then(|job| serde_json::from_str::<Layout>(&job.details.layout).ok());
         let ignores_columns = layout.as_ref().is_some_and(|layout| layout.has(Field::Ignore));
@@ -191,7 +211,7 @@ impl ComplianceService {
         })
     }
 
-    pub(super) async fn write_records(
+    pub(crate) async fn write_records(
         &self,
         tenant: TenantId,
         batch: RecordBatch,
@@ -216,6 +236,7 @@ impl RecordBatch {
             outcome
                 .with(IMPORT_ID, job.id)
                 .with(FILE, &job.details.file_name)
+                .with(FILE_CHECKSUM, job.details.sha256.get(..FILE_CHECKSUM_LENGTH).unwrap_or_default())
                 .with(FROM_REJECTS, flag(job.details.layout.contains(dnc_files::REASON_COLUMN)))
                 .with(COLUMNS_IGNORED, flag(self.ignores_columns))
                 .with(COLUMNS, &self.columns)
@@ -243,7 +264,10 @@ impl RecordBatch {
         let mut outcome = RecordOutcome::new(if progress.finished { LOG_FINISHED } else { LOG_STARTED });
         if progress.unread_notes > 0 {
             let first_ms = progress.first_note_at.parse().map_or(0, convert::millis).min(self.actor.at_ms);
-            outcome = outcome.with(UNREAD_NOTES, progress.unread_notes).with(FIRST_NOTE_AT, format_rfc3339(first_ms));
+            outcome = outcome
+                .with(UNREAD_NOTES, progress.unread_notes)
+                .with(FIRST_NOTE_AT, format_rfc3339(first_ms))
+                .with(NOTES_MARKED, flag(progress.marks_notes));
         }
         if self.import.is_some() {
             self.add_change(None, "", outcome);
@@ -258,10 +282,6 @@ impl RecordBatch {
         history: &CallHistory,
         response: &mut v1::ReportCallsResponse,
     ) -> Vec<Fingerprint> {
-        // Earlier releases do not know these records.
-        if history.snapshot.catalog.level >= LEVEL_6 {
-            self.add_dispositions(&calls);
-        }
         let (verdicts, mut outcomes, mut fingerprints) = (history.evaluate(&calls), BTreeMap::new(), Vec::new());
         for (mut call, verdict) in calls.into_iter().zip(&verdicts) {
             response.recorded += 1;
@@ -291,6 +311,14 @@ impl RecordBatch {
             self.push(RecordKind::Calls, &Record { at_ms, micros: 0, number, id, context: &context.encode(), outcome });
         }
         fingerprints
+    }
+
+    fn add_undialed(&mut self, mut attempt: ReportedCall) {
+        attempt.details.retain(|name, _| [LINE, REJECTED_IMPORT, HAS_NOTE, "disposition"].contains(&name.as_str()));
+        let context = &RecordContext { call: attempt.details, ..convert::actor_context(&self.actor) }.encode();
+        let outcome = &self.encode(RecordOutcome::new(&RowKind::NotDialed.event()));
+        let (at_ms, number) = (attempt.at_ms, attempt.number.to_u64());
+        self.push(RecordKind::Calls, &Record { at_ms, micros: 0, number, id: &attempt.id, context, outcome });
     }
 
     /// Records the dispositions that matter to later calls.
@@ -333,7 +361,9 @@ impl RecordBatch {
     /// so it is stored among the changes, which every report reads.
     fn add_row(&mut self, row: v1::UnreadCallRow) -> Result<(), InvalidField> {
         let (invalid, now_ms) = (|detail| InvalidField::new("unread_rows", detail), self.actor.at_ms);
-        let kind = RowKind::parse(&row.kind).ok_or_else(|| invalid("kind must be rejected, filtered or inbound"))?;
+        let kind = RowKind::parse(&row.kind)
+            .filter(|kind| *kind != RowKind::NotDialed)
+            .ok_or_else(|| invalid("kind must be rejected, filtered or inbound"))?;
         [&row.call_id, &row.reason, &row.phone_number]
             .into_iter()
             .try_for_each(|text| InvalidField::check_len("unread_rows", text, MAX_ID_BYTES))?;
@@ -366,17 +396,21 @@ impl RecordBatch {
         let call = times
             .map(|(name, ms)| (name.into(), format_rfc3339(ms)))
             .chain([(LINE.into(), row.line.to_string())])
+            .chain(rejected_import_detail(&row.rejected_import))
             .chain((!is_among_calls).then(|| ("checksum".into(), row.checksum.to_string())))
             .collect();
         let context = &RecordContext { call, ..convert::actor_context(&self.actor) }.encode();
-        let outcome = &self
-            .encode(RecordOutcome::new(&[RowKind::EVENT_PREFIX, kind.as_str()].concat()).with("reason", row.reason));
+        let outcome = &self.encode(RecordOutcome::new(&kind.event()).with("reason", row.reason));
         let number = PhoneNumber::parse(&row.phone_number).map_or(0, PhoneNumber::to_u64);
         let (partition, at_ms) =
             if is_among_calls { (RecordKind::Calls, latest) } else { (RecordKind::Changes, now_ms) };
         self.push(partition, &Record { at_ms, micros: 0, number, id: &row.call_id, context, outcome });
         Ok(())
     }
+}
+
+fn rejected_import_detail(id: &str) -> Option<(String, String)> {
+    Some((REJECTED_IMPORT.into(), id.parse::<RequestId>().ok()?.to_string()))
 }
 
 /// With `earliest_ms`, the request was made at an unknown time between the two.

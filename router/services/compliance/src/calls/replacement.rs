@@ -94,7 +94,7 @@ impl ReplacedImport {
     /// Checks the recorded calls before the withdrawal. Returns the note to show after it.
     pub fn check_calls(&self, file: &RowReader, recorded: &v1::ReportCallsResponse) -> Result<Diagnostic, Diagnostic> {
         let Self { withdrawal: v1::UndoImportRequest { import_id: id, .. }, calls, unread_rows, .. } = self;
-        if recorded.recorded == 0 {
+        if recorded.recorded + recorded.not_dialed == 0 {
             return Err(
                 reason!("nothing_applied").message("the file has no valid outbound calls, so it replaces nothing")
             );

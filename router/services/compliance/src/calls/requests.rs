@@ -22,10 +22,11 @@ pub fn dispositions(catalog: &Catalog, tenant: TenantId) -> Dispositions {
 
 /// Writes what a disposition means into it, so that the call's record does not depend on a layout.
 pub fn explain_disposition(call: &mut v1::MadeCall, dispositions: &Dispositions) {
+    call.not_dialed |= dispositions.is_not_dialed(&call.disposition);
     let meaning = match dispositions.meaning(&call.disposition) {
         Some(DispositionMeaning::DoNotCall) => "do not call",
         Some(DispositionMeaning::WrongNumber) => "wrong number",
-        Some(DispositionMeaning::Other) | None => return,
+        Some(DispositionMeaning::Other | DispositionMeaning::NotDialed) | None => return,
     };
     let text = format!("{meaning}, by a saved layout; {}", call.disposition);
     set_field(call, Field::Disposition, &text);

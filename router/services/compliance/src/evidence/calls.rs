@@ -10,6 +10,7 @@ use crate::calls::details::{DEFAULT_FIELDS, MINUTE, OTHER, POSSIBLE_BRANDS, TIME
 use crate::violations::events::UNLOGGED;
 use crate::violations::facts::{CallFacts, FACTS, FactSource};
 use crate::violations::profiles::PROFILE_FIELDS;
+use crate::violations::review::{CallReview, Proposal, Review, ReviewResult};
 use crate::violations::stored::StoredVerdict;
 use crate::violations::{AssessedCall, Conclusion, UndeterminedCause, ViolationKind};
 
@@ -40,7 +41,8 @@ pub fn call_boxes(dossier: &Dossier, writer: &SentenceWriter<'_>) -> Vec<CallBox
 
 /// The same calls, for the API.
 pub fn call_results(dossier: &Dossier) -> Vec<EvidenceCall> {
-    let convert = |AssessedCall { at_ms, call_id, record, result, .. }: &AssessedCall| {
+    let convert = |call: &AssessedCall| {
+        let AssessedCall { at_ms, call_id, record, result, .. } = call;
         let (name, reasons) = match result.conclusion() {
             Conclusion::Violation(_) => ("violation", result.violations.codes()),
             Conclusion::Undetermined(_) => ("undetermined", result.doubts.codes()),
@@ -54,6 +56,7 @@ pub fn call_results(dossier: &Dossier) -> Vec<EvidenceCall> {
             reasons,
             warnings: result.warnings().map(String::from).collect(),
             assumed: result.is_assumed,
+            review: call.review_result().map_or("", ReviewResult::as_str).into(),
         }
     };
     let withdrawn =
@@ -77,6 +80,7 @@ pub fn unread_rows(dossier: &Dossier, writer: &SentenceWriter<'_>) -> Vec<Vec<St
             ),
             RowKind::Filtered => "left out by a row filter, and may be a call to this number".into(),
             RowKind::Inbound => "skipped as an inbound or internal call".into(),
+            RowKind::NotDialed => "an attempt that was not dialed".into(),
         };
         let correction = correction(dossier, row.import.filter(|_| row.is_dismissed), writer);
         let time = if first == last { first } else { format!("{first} to {last}") };
@@ -134,6 +138,13 @@ fn call_box(dossier: &Dossier, assessed: &AssessedCall, writer: &SentenceWriter<
         false => writer.describe_call_verdict(record, result.verdict),
     };
     let mut lines = Vec::from_iter(conclusion.into_iter().chain(verdict));
+    lines.extend(result.is_covered_by_scrub.then(|| {
+        "The number joined the national DNC list after its scrub, which was still valid: 16 CFR 310.4(b)(3)(iv).".into()
+    }));
+    lines.extend(assessed.proposal.map(|proposal| {
+        format!("In the call's favor, {} (record {}).", Proposal::explanation(proposal.as_str()), proposal.record())
+    }));
+    lines.extend(assessed.review.as_deref().map(|latest| describe_review(latest, writer)));
     lines.extend(result.amendment.map(|(at_ms, id)| {
         let (time, what) =
             (writer.time(at_ms), "an earlier opt-out or refusal was entered after the call had been reported");
@@ -182,23 +193,30 @@ fn call_box(dossier: &Dossier, assessed: &AssessedCall, writer: &SentenceWriter<
         "possibly_no_consent" => ", possibly without consent",
         _ => ", possibly outside the calling hours",
     });
-    let is_certain =
-        result.violations.iter().any(|kind| !matches!(kind, ViolationKind::NoConsent | ViolationKind::OutsideHours));
-    let status = [status]
-        .into_iter()
-        .chain(remarks)
-        .chain(
-            (result.is_assumed && !is_certain && !matches!(result.conclusion(), Conclusion::Undetermined(_)))
-                .then_some(", by assumption"),
-        )
-        .chain((result.assumes_area_code && !is_certain).then_some(" (location assumed from the area code)"))
-        .collect();
+    let review = assessed.review_result().map(|result| match result {
+        ReviewResult::Explained => ", explained in a review",
+        ReviewResult::Confirmed => ", confirmed in a review",
+    });
+    let status = [status].into_iter().chain(remarks).chain(review).collect();
+    let class = if assessed.review_result() == Some(ReviewResult::Explained) { "" } else { class };
     let time = if detail(record, TIME_PRECISION) == MINUTE {
         writer.minute(assessed.at_ms)
     } else {
         writer.time(assessed.at_ms)
     };
     CallBox { class, time, status, record: assessed.record.to_string(), lines, lists }
+}
+
+fn describe_review(latest: &CallReview, writer: &SentenceWriter<'_>) -> String {
+    let Review { at_ms, record, result, reason, reference, author, .. } = &latest.review;
+    let [reason, reference, author] = [reason, reference, author].map(|text| writer.redact(text));
+    format!(
+        "On {}, {author} reviewed this finding as {} (record {record}). The reason given: {}. The reference: {reference}.{}",
+        writer.time(*at_ms),
+        result.as_str(),
+        reason.trim_end_matches('.'),
+        if latest.is_reopened { " New facts have REOPENED it since, so that review no longer counts." } else { "" }
+    )
 }
 
 fn describe_other_brands(report: &AuditRecord, writer: &SentenceWriter<'_>) -> Option<String> {
@@ -231,9 +249,9 @@ fn describe_facts(facts: CallFacts, records: &[&AuditRecord], writer: &SentenceW
             FactSource::Call if fact == UndeterminedCause::Address && value == OTHER => {
                 "address: the reported one is NOT UNDERSTOOD, or its columns DISAGREE".into()
             }
-            FactSource::Missing if fact == UndeterminedCause::Address => "state: ASSUMED from the area code".into(),
+            FactSource::Missing if fact == UndeterminedCause::Address => "state: that of the area code".into(),
             FactSource::Missing => format!("{name}: not known"),
-            FactSource::Default => format!("{name}: {value} (ASSUMED from a default)"),
+            FactSource::Default => format!("{name}: {value} (the company's default)"),
             FactSource::Check => format!("{name}: {value} (from its check)"),
             FactSource::Call if is_default => format!("{name}: {value} (SET BY THE IMPORTER, unless the row had it)"),
             FactSource::Call => format!("{name}: {value} (as reported)"),
@@ -243,7 +261,15 @@ fn describe_facts(facts: CallFacts, records: &[&AuditRecord], writer: &SentenceW
             FactSource::Conflict => format!("{name}: {value} (the records DISAGREE)"),
         }
     };
-    format!("The facts used were {}.", Vec::from_iter(FACTS.into_iter().enumerate().map(describe)).join("; "))
+    // Most companies have no brands, and a missing name that matters is given as a cause.
+    let is_shown = |(index, fact): &(usize, UndeterminedCause)| {
+        facts.sources[*index] != FactSource::Missing
+            || ![UndeterminedCause::Brand, UndeterminedCause::Campaign].contains(fact)
+    };
+    format!(
+        "The facts used were {}.",
+        Vec::from_iter(FACTS.into_iter().enumerate().filter(is_shown).map(describe)).join("; ")
+    )
 }
 
 /// A clause that says whether the check or the verdict at the call made it a violation.

@@ -2,6 +2,7 @@
 //! audit records, and their proofs.
 
 mod calls;
+mod notes;
 mod page;
 mod policy;
 mod sentences;
@@ -19,9 +20,14 @@ use dnc_cluster::shares::Account;
 use dnc_core::base::failure::InvalidField;
 use dnc_core::base::ids::{RequestId, ShardId, TenantId};
 use dnc_core::base::release::LEVEL_5;
+use dnc_core::catalog::Catalog;
 use dnc_core::number::PhoneNumber;
+use dnc_core::policy::{StateSet, parse_state};
+use dnc_core::registry::RegistryKind;
 use dnc_core::shard::number_history::{HistoryQuery, NumberHistory};
 use dnc_diagnostic::{Diagnostic, reason};
+use dnc_history::History;
+use dnc_optouts::exempt::Exemptions;
 use dnc_proof::entry::RecordKind;
 use dnc_proof::proof::Proof;
 use dnc_proto::v1;
@@ -81,6 +87,14 @@ struct Dossier {
     /// The number's opt-outs and exemptions in the shards, which include those from before the audit log. Reading them
     /// needs feature level 5.
     stored: NumberHistory,
+    /// Its exemptions with their details, which the audit log omits so that they can be erased.
+    exemptions: Vec<v1::Exemption>,
+    /// The names of the lead files, by the IDs of their scrubs.
+    scrub_files: BTreeMap<String, String>,
+    /// The lists of the states in which the number's owner is not known to be.
+    other_state_lists: BTreeSet<String>,
+    /// The count of call logs with an unread note that may be about this number.
+    logs_with_notes: u64,
     omissions: Vec<Diagnostic>,
     checkpoint: String,
 }
@@ -103,7 +117,7 @@ impl ComplianceService {
             let dir = convert::archive_dir(&snapshot.catalog, Some(tenant))?;
             let (log, behind) = self.audit.prepare_read(&dir, "evidence", Instant::now() + CATCH_UP_TIMEOUT).await?;
             let mut period = self.start_period((&log, behind), &dir, times, chosen_start_ms).await?;
-            let mut reader = EventReader::new(&snapshot.catalog);
+            let mut reader = EventReader::new(&snapshot.catalog, period.times.clone());
             let (mut events, records) = self.read_number(&log, &dir, number, &mut period, &mut reader).await?;
             events.extend(self.unlogged_events(tenant, &period, [number.to_u64()]).await?);
             let (checkpoint, missing_witnesses) = self.audit.archiver()?.cosign(&log).await;
@@ -123,13 +137,25 @@ impl ComplianceService {
                 dismissed_requests: 0,
                 records,
                 stored,
+                exemptions: Vec::new(),
+                scrub_files: BTreeMap::new(),
+                other_state_lists: BTreeSet::new(),
+                logs_with_notes: 0,
                 omissions,
                 checkpoint: checkpoint.to_string(),
             };
             dossier.evaluate(events, &reader);
+            dossier.logs_with_notes = self.logs_with_notes((&log, &dir, tenant), &dossier).await?;
             dossier.retain_shown()?;
-            match self.stored_history(tenant, number).await {
-                Some(stored) => dossier.stored = stored,
+            dossier.other_state_lists = dossier.lists_of_other_states(&snapshot.catalog);
+            dossier.scrub_files = self.scrub_files(tenant, &dossier).await;
+            let exemptions = Exemptions::new(self.cluster.clone(), CATCH_UP_TIMEOUT);
+            match self
+                .stored_history(tenant, number)
+                .await
+                .zip(exemptions.list(tenant, &request.phone_number).await.ok())
+            {
+                Some((stored, (_, exemptions))) => (dossier.stored, dossier.exemptions) = (stored, exemptions),
                 None => dossier.omissions.push(
                     // Reference: Opt-outs and exemptions from before the audit log could not be read, so the evidence
                     // may lack them.
@@ -231,6 +257,17 @@ impl ComplianceService {
         Ok((events, records))
     }
 
+    /// A scrub whose record has expired, or cannot be read, is shown with its ID alone.
+    async fn scrub_files(&self, tenant: TenantId, dossier: &Dossier) -> BTreeMap<String, String> {
+        let (history, mut files) = (History::new(self.cluster.clone(), CATCH_UP_TIMEOUT), BTreeMap::new());
+        for id in BTreeSet::from_iter(dossier.records.values().filter_map(|record| events::scrub_id(&record.call_id))) {
+            let Ok(parsed) = id.parse() else { continue };
+            let Ok(job) = history.find_scrub(tenant, parsed).await else { break };
+            files.extend(job.map(|job| (id.to_owned(), job.details.file_name)));
+        }
+        files
+    }
+
     async fn stored_history(&self, tenant: TenantId, number: PhoneNumber) -> Option<NumberHistory> {
         let snapshot = Some(self.cluster.snapshot()).filter(|snapshot| snapshot.catalog.level >= LEVEL_5)?;
         let shard = ShardId(number.block().shard(snapshot.catalog.shard_map.shards()));
@@ -297,6 +334,7 @@ impl Dossier {
                     .chain(call.result.facts_check)
                     .chain(call.result.address_check)
                     .chain(call.result.lead_mark)
+                    .chain(call.review.as_ref().map(|latest| latest.review.record))
             })
             .chain(self.rows.iter().map(|row| row.record))
             .chain(imports.filter_map(|import| Some(self.period.corrections.by_import.get(import)?.record)))
@@ -329,8 +367,22 @@ impl Dossier {
 
     /// Whether any record's free text contains digits that the page redacts. A proof cannot omit them.
     fn has_other_numbers(&self) -> bool {
-        let writer = SentenceWriter { zone: &self.zone, number: self.number };
-        self.records.values().any(|record| writer.needs_redaction(record))
+        self.records.values().any(|record| self.writer().needs_redaction(record))
+    }
+
+    fn writer(&self) -> SentenceWriter<'_> {
+        let Self { zone, number, scrub_files, other_state_lists, .. } = self;
+        SentenceWriter { zone, number: *number, scrub_files, other_state_lists }
+    }
+
+    fn lists_of_other_states(&self, catalog: &Catalog) -> BTreeSet<String> {
+        let stated = self.records.values().flat_map(|record| sentences::detail(record, "state").split(", "));
+        let own = StateSet::for_area(self.number.area()) | stated.flat_map(parse_state).collect();
+        let others = catalog.registries.values().filter(|registry| {
+            registry.kind == RegistryKind::State
+                && parse_state(&registry.settings.jurisdiction).is_ok_and(|state| own.iter().all(|it| it != state))
+        });
+        others.map(|registry| registry.name.clone()).collect()
     }
 
     /// The counts of violations and of undetermined calls.

@@ -7,15 +7,21 @@ use dnc_core::base::ids::RequestId;
 use dnc_core::hex;
 use dnc_core::optouts::exemption::REFUSED_REASON;
 use dnc_core::policy::Relationship;
+use dnc_diagnostic::Diagnostic;
+use dnc_proof::entry::GapCause;
 use dnc_proof::merkle::sha256;
+use dnc_proto::v1;
 
 use super::calls::{CallBox, call_boxes, unread_rows};
 use super::sentences::{SentenceWriter, describe_basis, detail, format_number};
 use super::{Dossier, RELEVANT_EVENTS, record_time_ms};
+use crate::calls::RowKind;
 use crate::calls::details::ROLLOUT_PASS;
-use crate::html::{DISMISSED_REQUESTS, REQUESTS_NOT_ENTERED, Summary, Table, UNREAD_NOTES, call_counts, log_coverage};
+use crate::html::{DISMISSED_REQUESTS, REQUESTS_NOT_ENTERED, Summary, Table, call_counts, log_coverage};
+use crate::record_gaps::RecordGap;
 use crate::violations::assessment::Assessment;
 use crate::violations::reassigned::parse_answer;
+use crate::violations::review::ReviewResult;
 
 #[derive(Template)]
 #[template(path = "evidence.html")]
@@ -28,13 +34,15 @@ struct EvidencePage<'a> {
     calls: Vec<CallBox>,
     /// Whether the number has any opt-out or exemption.
     has_entries: bool,
+    /// The omissions that cannot change a result, and so are not in the summary.
+    other_omissions: &'a [Diagnostic],
     tables: Vec<Table>,
     proof_sha256: String,
 }
 
 /// Renders the page as HTML. `proof` is the accompanying proof file, whose hash the page shows.
 pub fn render(dossier: &Dossier, proof: &str) -> String {
-    let writer = SentenceWriter { zone: &dossier.zone, number: dossier.number };
+    let writer = dossier.writer();
     let title = format!("Do Not Call records for {}", format_number(dossier.number));
     let range = match (*dossier.period.times.start(), *dossier.period.times.end()) {
         (0, u64::MAX) => "all records".into(),
@@ -54,6 +62,11 @@ pub fn render(dossier: &Dossier, proof: &str) -> String {
     let unlogged = unlogged_rows(dossier, &writer);
     let has_entries = !changes.is_empty() || !unlogged.is_empty();
     let tables = [
+        Table {
+            title: "Proof of consents and business relationships",
+            head: &["Date", "Basis", "Proof", "Status"],
+            rows: dossier.exemptions.iter().filter_map(|exemption| proof_row(exemption, &writer)).collect(),
+        },
         Table { title: "Call log rows that were not evaluated", head, rows: unread_rows(dossier, &writer) },
         Table { title: "Calls that a rollout allowed", head, rows: rows(&|event| event == ROLLOUT_PASS) },
         Table { title: "Opt-outs, consents and business relationships, of any date", head, rows: changes },
@@ -76,23 +89,60 @@ pub fn render(dossier: &Dossier, proof: &str) -> String {
         summary: summary(dossier, &writer),
         calls: call_boxes(dossier, &writer),
         has_entries,
+        other_omissions: if may_lack_records(dossier) { &[] } else { &dossier.omissions },
         tables: tables.into_iter().filter(|table| !table.rows.is_empty()).collect(),
         proof_sha256: hex(&sha256(proof.as_bytes())),
     }
     .to_string()
 }
 
+/// The proof's location is not redacted, because it is of no use with digits missing.
+fn proof_row(exemption: &v1::Exemption, writer: &SentenceWriter<'_>) -> Option<Vec<String>> {
+    let parts = [
+        ("", exemption.proof.clone()),
+        ("SHA-256: ", exemption.proof_sha256.clone()),
+        ("The request for consent: ", writer.redact(&exemption.consent_request)),
+    ];
+    let parts =
+        Vec::from_iter(parts.iter().filter(|(_, text)| !text.is_empty()).map(|(label, text)| format!("{label}{text}")));
+    let time = |text: &str| text.parse().ok().map(|time| writer.time(convert::millis(time)));
+    let end =
+        exemption.removal.as_ref().and_then(|removal| time(&removal.removed_at)).map(|time| format!("ended on {time}"));
+    let end = end.or_else(|| time(&exemption.expires_at).map(|time| format!("valid until {time}")));
+    let status = time(&exemption.granted_at).map(|time| format!("recorded on {time}")).into_iter().chain(end);
+    let basis = format!("{}{}", describe_basis(&exemption.ground), writer.terms(&exemption.brand, false, false));
+    (!parts.is_empty())
+        .then(|| vec![exemption.since.clone(), basis, parts.join("; "), Vec::from_iter(status).join("; ")])
+}
+
+/// Whether the log's omissions may hide a call or a request of this number. Lost checks matter only to a call that lacks its
+/// own, and that call says so.
+fn may_lack_records(dossier: &Dossier) -> bool {
+    let period = &dossier.period;
+    let is_open = |gap| period.with_review(gap).review_result() != Some(ReviewResult::Explained);
+    let mut lost = period.omissions.gaps.iter().filter(|gap| gap.cause == GapCause::Lost);
+    dossier.omissions.iter().any(|note| match note.code.as_str() {
+        "audit_gap" => false,
+        "records_erased" => is_open(period.erasures()),
+        _ => true,
+    }) || lost.any(|gap| is_open(RecordGap::in_log(gap, false)))
+}
+
 fn summary(dossier: &Dossier, writer: &SentenceWriter<'_>) -> Summary {
     let (calls, (violations, undetermined)) = (dossier.assessed_calls.len() as u64, dossier.counts());
     let count = |test: &dyn Fn(&Assessment) -> bool| {
-        dossier.assessed_calls.iter().filter(|call| test(&call.result)).count() as u64
+        let open = dossier.assessed_calls.iter().filter(|call| call.review_result() != Some(ReviewResult::Explained));
+        open.filter(|call| test(&call.result)).count() as u64
     };
     let warned = |name| count(&|result| result.warnings().any(|warning| warning == name));
     let without_number = dossier.period.corrections.rows().filter(|(row, _)| row.number == 0 && row.may_be_call());
     let counts = [
         (REQUESTS_NOT_ENTERED, dossier.requests_not_entered),
         (DISMISSED_REQUESTS, dossier.dismissed_requests),
-        (UNREAD_NOTES, dossier.period.unread_notes()),
+        (
+            "Call logs with a note or an unknown disposition that may be about this number, and that no one has confirmed reading",
+            dossier.logs_with_notes,
+        ),
         ("Calls outside the calling hours", warned("outside_hours")),
         ("Calls that may have been outside the calling hours", warned("possibly_outside_hours")),
         ("Calls without the needed consent", warned("no_consent")),
@@ -112,7 +162,7 @@ fn summary(dossier: &Dossier, writer: &SentenceWriter<'_>) -> Summary {
         ),
         (
             "Call log rows with this number that were skipped as inbound, or dismissed",
-            dossier.rows.iter().filter(|row| !row.may_be_call()).count() as u64,
+            dossier.rows.iter().filter(|row| !row.may_be_call() && row.kind != RowKind::NotDialed).count() as u64,
         ),
         (
             "Rejected call log rows of this period whose number cannot be read",
@@ -120,8 +170,14 @@ fn summary(dossier: &Dossier, writer: &SentenceWriter<'_>) -> Summary {
         ),
     ];
     let counts = counts.into_iter().filter(|(_, count)| *count > 0).map(|(text, count)| format!("{text}: {count}."));
-    let doubts =
-        Vec::from_iter(counts.chain(dossier.omissions.iter().map(|omission| format!("Incomplete: {omission}."))));
+    let (doubts, may_lack_records) = (Vec::from_iter(counts), may_lack_records(dossier));
+    let omissions =
+        dossier.omissions.iter().filter(|_| may_lack_records).map(|omission| format!("Incomplete: {omission}."));
+    let doubts = [doubts, omissions.collect()].concat();
+    let (open_violations, open_findings) = (count(&Assessment::is_violation), count(&Assessment::has_finding));
+    let explained = dossier.assessed_calls.iter().filter(|call| call.review_result() == Some(ReviewResult::Explained));
+    let explained = Some(explained.count()).filter(|count| *count > 0);
+    let explained = explained.map(|count| format!("Calls whose finding a review has explained: {count}."));
     let start_ms = dossier.period.coverage.start_ms;
     let totals = match calls {
         0 if !doubts.is_empty() => "The available records have no evaluated call to this number in this period.".into(),
@@ -132,12 +188,12 @@ fn summary(dossier: &Dossier, writer: &SentenceWriter<'_>) -> Summary {
         _ => call_counts(calls, violations, undetermined),
     };
     let class = match () {
-        () if violations > 0 => "bad",
-        () if undetermined > 0 || !doubts.is_empty() => "doubt",
+        () if open_violations > 0 => "bad",
+        () if open_findings > 0 || !doubts.is_empty() => "doubt",
         () => "",
     };
     let coverage = log_coverage(&writer.time(start_ms), &writer.time(dnc_clock::now_ms()));
-    Summary { class, lines: [vec![totals, coverage], doubts].concat() }
+    Summary { class, lines: [totals].into_iter().chain(explained).chain([coverage]).chain(doubts).collect() }
 }
 
 /// Returns table rows for the opt-outs and exemptions that predate the audit log, or whose records are gone.

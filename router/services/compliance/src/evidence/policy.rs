@@ -3,21 +3,23 @@
 use dnc_audit::convert::millis;
 use dnc_audit::convert::policy::*;
 use dnc_clock::timestamp_at;
-use dnc_core::policy::{Compliance, LAW};
+use dnc_core::policy::Compliance;
 use dnc_proto::v1::AuditRecord;
 use jiff::tz::TimeZone;
 
 use super::sentences::{SentenceWriter, detail};
-use crate::calls::details::CASES;
+use crate::calls::details::{CASES, STATES};
 use crate::violations::assessment::Assessment;
-use crate::violations::attempts::Excess;
-use crate::violations::facts::FactSource;
+use crate::violations::facts::{FactSource, TextHash};
 use crate::violations::profiles::ProfileSet;
 
 impl SentenceWriter<'_> {
     /// Describes a call's hours and consent results. The record's details apply only if no other record added a fact.
     pub fn describe_call_policy(&self, call: &AuditRecord, at_ms: u64, assessment: &Assessment) -> Vec<String> {
-        let has_own_address = matches!(assessment.facts.sources[5], FactSource::Missing | FactSource::Call);
+        let has_own_address = match assessment.facts.sources[5] {
+            FactSource::Check => assessment.facts.stated.states == TextHash::new(detail(call, STATES)),
+            source => matches!(source, FactSource::Missing | FactSource::Call),
+        };
         let hours = assessment.policies[0].map(|compliance| {
             let start = match compliance {
                 Compliance::Compliant => "The call was within the calling hours",
@@ -61,7 +63,7 @@ impl SentenceWriter<'_> {
                 [LINE_TYPE, CONSENT_REQUIRED, CONSENT_RECORDED].map(|name| detail(call, name));
             format!(
                 "{start}. Line type: {line_type}. Consent needed by the strictest reading: {required}{}. Consent on \
-                 record: {recorded}.",
+                 record at that time: {recorded}.",
                 self.wrap_detail(call, CONSENT_RULE, " (", ")")
             )
         });
@@ -123,20 +125,13 @@ fn describe_attempts(assessment: &Assessment) -> Option<String> {
     let result = match (assessment.policies[3]?, assessment.excess) {
         (Compliance::Compliant, _) => "By the calls that were reported, this one was within the attempt limits".into(),
         (_, None) => "The call's check found an attempt limit reached, but fewer earlier calls were reported".into(),
-        (compliance, Some(Excess { max, window_hours, state, is_for_campaign, law, earlier_calls })) => {
+        (compliance, Some(excess)) => {
             let (start, count) = if compliance == Compliance::Violated {
                 ("was OVER THE LIMIT", "")
             } else {
                 ("may have been over the limit", "up to ")
             };
-            let place = state.map(|state| format!(" in {state}")).unwrap_or_default();
-            let campaign = if is_for_campaign { " for one campaign" } else { "" };
-            let rule = law.and_then(|position| LAW.attempt_rules().get(usize::from(position)));
-            let source = rule.map_or("a configured or imported limit", |rule| &rule.citation);
-            format!(
-                "The call {start} of {max} in {window_hours} hours{place}{campaign} ({source}). \
-                 Earlier calls in that window: {count}{earlier_calls}"
-            )
+            format!("The call {start} of {excess}. Earlier calls in that window: {count}{}", excess.earlier_calls)
         }
     };
     Some(format!("{result}. Calls are counted by number, while most laws count by person."))

@@ -1,5 +1,7 @@
 //! Describes audit records in plain sentences, for the evidence page.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use dnc_audit::convert;
 use dnc_clock::timestamp_at;
 use dnc_core::number::PhoneNumber;
@@ -13,8 +15,9 @@ use crate::calls::details::{
     WRONG_NUMBER,
 };
 use crate::html::describe_reason;
-use crate::violations::events::{SCRUB_ID_PREFIX, is_lead_mark, is_review, is_undated, original_added_ms};
+use crate::violations::events::{SCRUB_ID_PREFIX, is_lead_mark, is_review, is_undated, original_added_ms, scrub_id};
 use crate::violations::reassigned::parse_answer;
+use crate::violations::review::{REFERENCE, REVIEWED_BY};
 use crate::violations::stored::StoredVerdict;
 
 /// The fields of a reported call, with their labels. The caller ID is the company's own number, so it is not redacted.
@@ -40,13 +43,16 @@ const CALL_FIELDS: [(&str, &str); 18] = [
 ];
 
 /// The details of a change that contain text entered by a user.
-const FREE_TEXT_DETAILS: [&str; 8] =
-    [FILE, "source", "call_id", "added_by", "removed_by", "granted_by", "reason", "scope"];
+const FREE_TEXT_DETAILS: [&str; 10] =
+    [FILE, "source", REFERENCE, REVIEWED_BY, "call_id", "added_by", "removed_by", "granted_by", "reason", "scope"];
 
 /// Writes sentences about one consumer's number, and redacts other people's numbers.
 pub struct SentenceWriter<'a> {
     pub zone: &'a TimeZone,
     pub number: PhoneNumber,
+    pub scrub_files: &'a BTreeMap<String, String>,
+    /// These are named only if they had the number.
+    pub other_state_lists: &'a BTreeSet<String>,
 }
 
 pub fn detail<'a>(record: &'a AuditRecord, name: &str) -> &'a str {
@@ -180,7 +186,8 @@ impl SentenceWriter<'_> {
                 if *listed { "had" } else { "did not have" }
             )
         };
-        record.evidence.iter().filter(|list| list.version > 0).map(sentence).collect()
+        let can_apply = |list: &&Evidence| list.listed || !self.other_state_lists.contains(&list.registry);
+        record.evidence.iter().filter(|list| list.version > 0).filter(can_apply).map(sentence).collect()
     }
 
     /// Describes the verdict for a call's merged facts, unless it is undetermined.
@@ -242,11 +249,15 @@ impl SentenceWriter<'_> {
         };
         match record.event.as_str() {
             "check" => {
+                let file = match scrub_id(&record.call_id).and_then(|id| self.scrub_files.get(id)) {
+                    Some(name) => format!("the lead file {}", self.redact(name)),
+                    None => "a lead file".into(),
+                };
                 let action = match record.call_id.strip_prefix(SCRUB_ID_PREFIX) {
                     _ if is_lead_mark(&record.call_id) => {
-                        format!("marked do-not-call in a lead file ({}), and checked", record.call_id)
+                        format!("marked do-not-call in {file} ({}), and checked", record.call_id)
                     }
-                    Some(_) => format!("scrubbed in a lead file ({})", record.call_id),
+                    Some(_) => format!("scrubbed in {file} ({})", record.call_id),
                     None if record.call_id.is_empty() => "checked".into(),
                     None => format!("checked (call ID {})", self.redact(&record.call_id)),
                 };
@@ -337,7 +348,7 @@ impl SentenceWriter<'_> {
                 format!("{what}, as of {date}. This was recorded{}.", by("added_by"))
             }
             STOP_DISPOSITION => format!(
-                "A call report suggests a request not to call again, dated {}{}{}. That adds no opt-out.",
+                "A call report suggests a request not to call again, dated {}{}{}.",
                 self.detail_time(record, "earliest").map(|time| format!("between {time} and ")).unwrap_or_default(),
                 self.detail_time(record, "requested_at").unwrap_or_default(),
                 self.describe_origin(record)
@@ -381,8 +392,9 @@ mod tests {
 
     #[test]
     fn other_peoples_numbers_are_withheld_from_entered_text() {
-        let writer =
-            SentenceWriter { zone: &TimeZone::UTC, number: PhoneNumber::parse("2015550100").expect("a number") };
+        let (number, (scrub_files, other_state_lists)) =
+            (PhoneNumber::parse("2015550100").expect("a number"), &Default::default());
+        let writer = SentenceWriter { zone: &TimeZone::UTC, number, scrub_files, other_state_lists };
         for (text, expected) in [
             ("also (201) 555-0199, her husband", "also [digits withheld], her husband"),
             ("2015550100 2015550199", "[digits withheld]"),

@@ -1,5 +1,6 @@
 //! How long opt-outs took from the consumer's request to their entry.
 
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use dnc_audit::convert::{OPT_OUT_ADDED, OPT_OUT_REMOVED, UNDONE, detail_ms};
@@ -10,6 +11,7 @@ use dnc_proto::v1;
 use foldhash::HashMap;
 
 use crate::period::Period;
+use crate::record_gaps::RecordGap;
 use crate::violations::facts::TextHash;
 use crate::violations::{MAX_DELAY_MS, MAX_REDO_MS};
 
@@ -25,13 +27,14 @@ pub struct EntryDelays {
     /// By phone number.
     latest: HashMap<u64, Entry>,
     longest_ms: u64,
-    late: u64,
+    /// By the UTC day of their entry, the count of the late ones and the time of the last.
+    late: BTreeMap<u64, (u64, u64)>,
     migrated: u64,
 }
 
 enum Delay {
-    /// In milliseconds, and whether the opt-out was overdue in the period.
-    Known(u64, bool),
+    /// In milliseconds, and the time of its entry if the opt-out was overdue in the period.
+    Known(u64, Option<u64>),
     /// An earlier system took the request.
     Migrated,
 }
@@ -50,7 +53,8 @@ fn delay(requested_ms: u64, added_ms: u64, times: &RangeInclusive<u64>) -> Optio
     let delay_ms = added_ms.checked_sub(requested_ms).filter(|_| is_in_period)?;
     // A request that has only a date gives whole days.
     let delay_ms = if requested_ms.is_multiple_of(DAY_MS) { delay_ms / DAY_MS * DAY_MS } else { delay_ms };
-    Some(Delay::Known(delay_ms, delay_ms > MAX_DELAY_MS && requested_ms + MAX_DELAY_MS <= *times.end()))
+    let is_overdue = delay_ms > MAX_DELAY_MS && requested_ms + MAX_DELAY_MS <= *times.end();
+    Some(Delay::Known(delay_ms, is_overdue.then_some(added_ms)))
 }
 
 impl EntryDelays {
@@ -99,19 +103,23 @@ impl EntryDelays {
 
     fn count(&mut self, delay: Delay) {
         match delay {
-            Delay::Known(delay_ms, is_overdue) => {
+            Delay::Known(delay_ms, late_ms) => {
                 self.longest_ms = self.longest_ms.max(delay_ms);
-                self.late += u64::from(is_overdue);
+                if let Some(added_ms) = late_ms {
+                    let (count, last_ms) = self.late.entry(added_ms / DAY_MS).or_default();
+                    (*count, *last_ms) = (*count + 1, added_ms.max(*last_ms));
+                }
             }
             Delay::Migrated => self.migrated += 1,
         }
     }
 
-    pub fn add_to(mut self, report: v1::OptOutReport) -> v1::OptOutReport {
+    pub fn add_to(mut self, report: v1::OptOutReport, gaps: &mut Vec<RecordGap>) -> v1::OptOutReport {
         std::mem::take(&mut self.by_entry).into_values().for_each(|delay| self.count(delay));
+        gaps.extend(self.late.values().map(|(count, last_ms)| RecordGap::late_opt_outs(*count, *last_ms)));
         v1::OptOutReport {
             honoured_within_ms: report.honoured_within_ms.max(self.longest_ms),
-            entered_late: self.late,
+            entered_late: self.late.values().map(|(count, _)| count).sum(),
             migrated: self.migrated,
             ..report
         }

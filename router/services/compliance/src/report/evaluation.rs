@@ -4,17 +4,17 @@
 //! The rest are sorted by number, on disk if needed, so memory use does not depend on the number of calls.
 
 use std::io;
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use dnc_audit::Error;
 use dnc_audit::archive::name::BlockName;
 use dnc_audit::archive::{Log, Omissions, ScanScope};
-use dnc_audit::{Error, convert};
+use dnc_audit::convert::millis;
 use dnc_clock::DAY_MS;
 use dnc_core::base::ids::TenantId;
 use dnc_core::number::generate::mix;
 use dnc_proof::block::Block;
-use dnc_proof::entry::{GapCause, RecordKind};
+use dnc_proof::entry::{Gap, GapCause, RecordKind};
 use fastbloom::BloomFilter;
 use jiff::Span;
 use jiff::civil::Date;
@@ -23,7 +23,9 @@ use tokio_util::sync::CancellationToken;
 use super::sort::{Sortable, Sorter};
 use super::tally::{Tally, Totals};
 use crate::ComplianceService;
-use crate::period::Period;
+use crate::calendar::Calendar;
+use crate::period::{Period, is_restore};
+use crate::record_gaps::RecordGap;
 use crate::violations::events::{self, EventReader, ReportEvent};
 use crate::violations::matcher::Matcher;
 use crate::violations::{AssessedCall, CHECK_VALIDITY_DAYS, MAX_SPREAD_MS, ReportItem};
@@ -52,23 +54,23 @@ impl Sortable for ReportEvent {
 }
 
 impl ComplianceService {
-    /// Reads the records needed to evaluate a tenant's calls on `days`. `behind` means that some records are not
+    /// Reads the records needed to evaluate a tenant's calls in a period. `behind` means that some records are not
     /// archived yet.
-    pub(super) async fn read_period(
+    pub(crate) async fn read_period(
         &self,
         (log, behind): (&Arc<Log>, bool),
         (tenant, dir): (TenantId, &str),
-        days: RangeInclusive<Date>,
+        calendar: &Calendar,
         has_default_start: bool,
     ) -> Result<PeriodEvaluation, Error> {
+        let (days, times) = (calendar.utc_days(), calendar.times());
         let (first, last) = (*days.start(), *days.end());
         let padded = |days_before: u16| {
             first.saturating_sub(Span::new().days(days_before))..=last.saturating_add(Span::new().days(1))
         };
-        let times = convert::midnight_ms(first)..=convert::midnight_ms(*padded(0).end()) - 1;
         let chosen_start_ms = (!has_default_start).then(|| times.start() + DAY_MS - 1);
-        let mut period = self.start_period((log, behind), dir, times, chosen_start_ms).await?;
-        let (calls, changes, call_omissions, amendment_omissions) = {
+        let mut period = self.start_period((log, behind), dir, times.clone(), chosen_start_ms).await?;
+        let (calls, changes, mut call_omissions, mut amendment_omissions) = {
             let inventory = self.audit.archiver()?.inventory(log).await?;
             let scope = |kind| ScanScope::new(dir, days.clone(), Some(kind));
             let count =
@@ -78,12 +80,22 @@ impl ComplianceService {
             let amendments = ScanScope::new(dir, first..=Date::MAX, Some(RecordKind::Changes));
             let [call_omissions, amendment_omissions] = [scope(RecordKind::Calls), amendments].map(|scope| {
                 let mut omissions = inventory.omissions(&scope, log.size());
-                omissions.gaps.retain(|gap| period.coverage.is_affected_by(gap));
+                omissions.gaps.retain(|gap| {
+                    period.coverage.is_affected_by(gap) && gap.until.is_none_or(|until| millis(until) >= *times.start())
+                });
                 omissions
             });
             (count(RecordKind::Calls), count(RecordKind::Changes), call_omissions, amendment_omissions)
         };
-        let mut tally = Tally::new(days.clone(), &call_omissions.gaps);
+        let is_after_period = |gap: &Gap| millis(gap.from) > *times.end();
+        call_omissions.gaps.retain(|gap| !is_after_period(gap));
+        amendment_omissions.gaps.retain(|gap| !(is_after_period(gap) && is_restore(gap)));
+        let mut tally = Tally::new(calendar.clone(), &call_omissions.gaps);
+        let later = amendment_omissions.gaps.iter().filter(|gap| is_after_period(gap) && gap.cause == GapCause::Lost);
+        let in_log = call_omissions.gaps.iter().chain(later).map(|gap| RecordGap::in_log(gap, is_after_period(gap)));
+        tally.gaps.extend(in_log.chain(period.closures()));
+        tally.safe_harbor.has_erasures = call_omissions.erased_records + amendment_omissions.erased_records > 0;
+        tally.safe_harbor.has_expired = !call_omissions.expired.is_empty() || !amendment_omissions.expired.is_empty();
         // A call or an opt-out is replicated before it is acknowledged, so a router's crash loses none.
         let is_incomplete = |omissions: &Omissions| {
             behind
@@ -102,13 +114,16 @@ impl ComplianceService {
         tally.safe_harbor.lacks_opt_outs |= period.coverage.last_reopened_ms() >= Some(*period.times.start());
         let mut evaluation = PeriodEvaluation {
             period,
-            reader: EventReader::new(&self.cluster.snapshot().catalog),
+            reader: EventReader::new(&self.cluster.snapshot().catalog, times),
             called_numbers: BloomFilter::with_num_bits(bits as usize).hashes(3),
             events: Sorter::new(Arc::clone(&self.spool_dir), RUN_LENGTH),
             tally,
         };
         let scopes = match calls {
-            0 => vec![(RecordKind::Changes, Date::MIN..=Date::MAX), (RecordKind::Checks, days)],
+            0 => vec![
+                (RecordKind::Changes, Date::MIN..=Date::MAX),
+                (RecordKind::Checks, first..=last.max(*calendar.days().end())),
+            ],
             // A duplicate report of a call can fall on the other side of midnight. An opt-out of any age can be in
             // force, and any later one can be backdated. The changes say which calls are withdrawn.
             _ => vec![
@@ -190,7 +205,7 @@ impl PeriodEvaluation {
             let mut count_items = |matcher: &mut Matcher<'_>| {
                 let items = matcher.drain_items();
                 for item in items.as_slice().iter().filter(|item| period.includes(item)) {
-                    tally.add_item(item, &dictionary);
+                    tally.add_item(item, &dictionary, &period.corrections);
                     if let ReportItem::Call(call) = item {
                         on_call(&mut state, call)?;
                     }

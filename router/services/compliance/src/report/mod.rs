@@ -1,9 +1,12 @@
 //! Builds the audit section of a compliance report. [`evaluation`] reads a period's records for [`crate::violations`],
 //! [`tally`] computes the totals, and [`page`] renders them.
 
+mod chart;
 mod delays;
 mod evaluation;
 pub mod page;
+mod process;
+mod reviews;
 mod safe_harbor;
 mod sort;
 mod tables;
@@ -14,7 +17,7 @@ use std::time::Duration;
 
 use dnc_audit::archive::ScanScope;
 use dnc_audit::search::CATCH_UP_TIMEOUT;
-use dnc_audit::{Error, JOB_TIMEOUT, convert, filter};
+use dnc_audit::{Error, JOB_TIMEOUT, convert};
 use dnc_cluster::shares::Account;
 use dnc_core::base::failure::InvalidField;
 use dnc_core::base::ids::TenantId;
@@ -25,6 +28,7 @@ use tokio::time::Instant;
 
 use self::violations::{DEFAULT_PAGE_SIZE, FirstCalls};
 use crate::ComplianceService;
+use crate::calendar::Calendar;
 use crate::violations::{AssessedCall, Conclusion, Selection, events};
 
 /// The default time limit for reading records. Clients that predate the audit log wait only 6 seconds for a report.
@@ -47,13 +51,13 @@ impl ComplianceService {
     pub async fn report(
         &self,
         tenant: TenantId,
-        base: &v1::ComplianceReport,
+        (base, calendar): (&v1::ComplianceReport, &Calendar),
         has_default_start: bool,
         timeout: Duration,
     ) -> Option<v1::AuditReport> {
         self.audit.archiver().ok()?;
         // Boxed, because the nested futures would exceed the compiler's recursion limit in callers.
-        let work = Box::pin(self.try_report(tenant, base, has_default_start, timeout));
+        let work = Box::pin(self.try_report(tenant, (base, calendar), has_default_start, timeout));
         let result =
             async { self.audit.run_job(self.audit.acquire_slot(Account::Tenant(tenant))?, timeout, work).await }.await;
         Some(result.unwrap_or_else(|error| {
@@ -72,28 +76,26 @@ impl ComplianceService {
     async fn try_report(
         &self,
         tenant: TenantId,
-        base: &v1::ComplianceReport,
+        (base, calendar): (&v1::ComplianceReport, &Calendar),
         has_default_start: bool,
         timeout: Duration,
     ) -> Result<v1::AuditReport, Error> {
         let dir = convert::archive_dir(&self.cluster.snapshot().catalog, Some(tenant))?;
-        let period = base.period.clone().unwrap_or_default();
-        let (first, last) =
-            (filter::parse_date("start_date", &period.start_date)?, filter::parse_date("end_date", &period.end_date)?);
         let (log, behind) =
             self.audit.prepare_read(&dir, "report", Instant::now() + CATCH_UP_TIMEOUT.min(timeout / 2)).await?;
-        let mut evaluation = self.read_period((&log, behind), (tenant, &dir), first..=last, has_default_start).await?;
+        let mut evaluation = self.read_period((&log, behind), (tenant, &dir), calendar, has_default_start).await?;
         // Include only the shared registries that are visible to the tenant. A retired one appears only in the sync
         // history.
         let is_visible = |registry: &str| {
             base.list_ages.iter().any(|list| list.registry == registry)
                 || base.sync_history.iter().any(|sync| sync.registry == registry)
         };
-        let mut scan = self.audit.scan(&log, ScanScope::new(CLUSTER, first..=last, Some(RecordKind::Changes))).await?;
+        let mut scan =
+            self.audit.scan(&log, ScanScope::new(CLUSTER, calendar.utc_days(), Some(RecordKind::Changes))).await?;
         while let Some((_, Some(block))) = scan.next().await? {
-            for outcome in events::decode_outcomes(&block) {
-                if is_visible(outcome.detail("registry")) {
-                    evaluation.tally.add_change(&outcome);
+            for (at_ms, outcome) in events::timed_outcomes(&block, &events::decode_outcomes(&block)) {
+                if calendar.times().contains(&at_ms) && is_visible(outcome.detail("registry")) {
+                    evaluation.tally.add_change(outcome);
                 }
             }
         }
@@ -117,11 +119,13 @@ impl ComplianceService {
         let list = |calls: FirstCalls<_>, selection| {
             calls.finish().into_iter().map(|call| call.into_proto(selection, &totals.dictionary)).collect()
         };
+        let (safe_harbor, record_gaps) = safe_harbor::assess(&totals, base.total_checks);
         Ok(v1::AuditReport {
             first_violations: list(violations, Selection::Violations),
             first_undetermined: list(undetermined, Selection::Undetermined),
             first_policy_breaches: list(breaches, Selection::PolicyWarnings),
-            safe_harbor: safe_harbor::assess(&totals, base.total_checks),
+            safe_harbor,
+            record_gaps,
             not_assessed: safe_harbor::NOT_ASSESSED.map(String::from).into(),
             checkpoint: log.checkpoint().to_string(),
             generated_at: dnc_clock::format_rfc3339(dnc_clock::now_ms() / 1_000 * 1_000),

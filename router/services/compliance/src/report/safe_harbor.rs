@@ -1,11 +1,16 @@
 //! Assesses the safe harbor requirements of 16 CFR 310.4(b)(3) that audit records can demonstrate. A requirement about
 //! calls is not reported as met while calls, or the facts that it needs about them, may be missing.
+//!
+//! Each has two results: its `state`, which any failure fails, and its [process](super::process).
 
+use dnc_core::base::digits::thousands;
 use dnc_core::registry::FEDERAL_MAX_AGE_DAYS;
 use dnc_proto::v1;
 
+use super::process::{ProcessTally, Requirement};
 use super::tally::Totals;
 use crate::html::{DISMISSED_REQUESTS, REQUESTS_NOT_ENTERED, UNREAD_NOTES};
+use crate::record_gaps::MissingRecords;
 
 /// The requirements that no record of this system shows.
 pub const NOT_ASSESSED: [&str; 5] = [
@@ -16,26 +21,106 @@ pub const NOT_ASSESSED: [&str; 5] = [
     "That all calls were reported to this system, and that all do-not-call requests were entered",
 ];
 
-/// Returns each requirement with its status in the report's period. `counted_checks` comes from the check counters, not
-/// from the audit log.
-pub fn assess(Totals { report, safe_harbor: facts, period, .. }: &Totals, counted_checks: u64) -> Vec<v1::Safeguard> {
+const UNCOVERED: &str = "The audit log does not cover the whole period.";
+const UNFINISHED_LOGS: &str = "Call log imports that have not finished";
+const UNREAD_ROWS: &str = "Call log rows that were not evaluated";
+const EARLIER_REQUESTS: &str = "No one has confirmed that the requests from before this audit log were entered.";
+const NO_FEDERAL_LIST: &str = "No reported call or recorded CLEAR check used a federal list.";
+const ROLLOUT_PASSES: &str = "Calls that a rollout allowed although they were not CLEAR";
+const NO_CHECKS: &str = "No checks were recorded in this period.";
+const RECORDING_OFF: &str = "Recording was off in this period or the 31 days before it.";
+
+fn when(condition: bool, text: &str) -> Option<String> {
+    condition.then(|| text.to_owned())
+}
+
+fn counted(count: u64, text: &str) -> Option<String> {
+    (count > 0).then(|| format!("{text}: {}.", thousands(count)))
+}
+
+/// Returns each requirement with its results in the report's period, and the gaps in the records. `counted_checks` comes
+/// from the check counters, not from the audit log.
+pub fn assess(totals: &Totals, counted_checks: u64) -> (Vec<v1::Safeguard>, Vec<v1::RecordGap>) {
+    let mut process = totals.process.clone();
+    let gaps = totals.gaps.iter().map(|gap| gap.to_proto(process.add_gap(gap))).collect();
+    let both = states(totals, counted_checks).into_iter().zip(processes(totals, &process, counted_checks));
+    let merge = |(strict, process): (v1::Safeguard, _)| {
+        let v1::Safeguard { requirement, state, evidence, .. } = strict;
+        v1::Safeguard { requirement, state, evidence, ..process }
+    };
+    (both.map(merge).collect(), gaps)
+}
+
+/// The obstacles here are those that no review removes. The others are exceptions.
+fn processes(totals: &Totals, process: &ProcessTally, counted_checks: u64) -> [v1::Safeguard; 4] {
+    let Totals { report, safe_harbor: facts, period, gaps, .. } = totals;
+    let any_record = [
+        when(period.starts_before_log(), UNCOVERED),
+        when(period.omissions.behind, "Some records are not archived yet."),
+    ];
+    let any_call = [
+        when(facts.has_expired, "Records of this period are past their retention period."),
+        counted(period.corrections.unfinished_logs().count() as u64, UNFINISHED_LOGS),
+        counted(facts.unread_rows, UNREAD_ROWS),
+    ];
+    let any_opt_out =
+        [when(report.calls == 0, "No calls were reported."), when(period.lacks_earlier_requests(), EARLIER_REQUESTS)];
+    let assess = |requirement, failure, obstacles: &[&[Option<String>]]| {
+        process.assess(
+            requirement,
+            failure,
+            any_record.iter().chain(obstacles.iter().copied().flatten()).flatten().cloned().collect(),
+        )
+    };
+    let lacks_checks = facts.checks_on_utc_days < counted_checks && !period.starts_before_log();
+    let has_gap = gaps.iter().any(|gap| matches!(gap.missing, MissingRecords::Checks | MissingRecords::Any))
+        || !period.omissions.gaps.is_empty();
+    [
+        assess(
+            Requirement::FederalList,
+            when(
+                facts.oldest_checked_days > Some(FEDERAL_MAX_AGE_DAYS.into()),
+                "Numbers were scrubbed against a federal list that was more than 31 days old.",
+            ),
+            &[&any_call, &[when(facts.oldest_federal_days.is_none(), NO_FEDERAL_LIST)]],
+        ),
+        assess(Requirement::Scrub, None, &[&any_call, &any_opt_out, &[counted(report.rollout_passes, ROLLOUT_PASSES)]]),
+        assess(
+            Requirement::InternalList,
+            None,
+            &[
+                &any_call,
+                &any_opt_out,
+                &[
+                    counted(report.opt_outs.unwrap_or_default().not_entered, REQUESTS_NOT_ENTERED),
+                    counted(period.unread_notes(), UNREAD_NOTES),
+                ],
+            ],
+        ),
+        assess(
+            Requirement::Records,
+            when(lacks_checks && !has_gap, "The audit log has fewer checks than the system counted."),
+            &[&[
+                when(report.checks + report.erased_checks + facts.checked_calls == 0, NO_CHECKS),
+                when(period.omissions.recording_off, RECORDING_OFF),
+            ]],
+        ),
+    ]
+}
+
+fn states(Totals { report, safe_harbor: facts, period, .. }: &Totals, counted_checks: u64) -> Vec<v1::Safeguard> {
     let opt_outs = report.opt_outs.unwrap_or_default();
     let (recorded, calls, gaps) = (report.checks + report.erased_checks, report.calls, report.gaps.len());
-    let when = |condition: bool, text: &str| condition.then(|| text.to_owned());
-    let counted = |count: u64, text: &str| (count > 0).then(|| format!("{text}: {count}."));
-    let uncovered = when(!period.coverage_notes().is_empty(), "The audit log does not cover the whole period.");
+    let uncovered = when(!period.coverage_notes().is_empty(), UNCOVERED);
     let missing_calls = [
         when(facts.lacks_calls, "Records of calls in this period may be missing."),
-        counted(period.corrections.unfinished_logs().count() as u64, "Call log imports that have not finished"),
-        counted(facts.unread_rows, "Call log rows that were not evaluated"),
+        counted(period.corrections.unfinished_logs().count() as u64, UNFINISHED_LOGS),
+        counted(facts.unread_rows, UNREAD_ROWS),
     ];
     let missing_opt_outs = [
         when(calls == 0, "The records have no call that counts in this period."),
         when(facts.lacks_opt_outs, "Opt-out records of this period or later may be missing."),
-        when(
-            period.lacks_earlier_requests(),
-            "No one has confirmed that the requests from before this audit log were entered.",
-        ),
+        when(period.lacks_earlier_requests(), EARLIER_REQUESTS),
     ];
     // `caveats` keep a requirement from being met.
     let safeguard =
@@ -55,10 +140,8 @@ pub fn assess(Totals { report, safe_harbor: facts, period, .. }: &Totals, counte
             );
             let evidence =
                 Vec::from_iter(evidence.iter().flatten().cloned().chain(caveats).chain(start).chain(end)).join(" ");
-            v1::Safeguard { requirement: requirement.into(), state: state.into(), evidence }
+            v1::Safeguard { requirement: requirement.into(), state: state.into(), evidence, ..Default::default() }
         };
-    let state_findings =
-        ["state_rules", "possibly_state_rules"].iter().filter_map(|name| report.policy_warnings.get(*name)).sum();
     vec![
         safeguard(
             "National DNC Registry version no more than 31 days old (iv)",
@@ -73,10 +156,7 @@ pub fn assess(Totals { report, safe_harbor: facts, period, .. }: &Totals, counte
                 &missing_calls,
                 &[
                     counted(facts.calls_without_lists, "Reported calls whose list versions are unknown"),
-                    when(
-                        facts.oldest_federal_days.is_none(),
-                        "No reported call or recorded CLEAR check used a federal list.",
-                    ),
+                    when(facts.oldest_federal_days.is_none(), NO_FEDERAL_LIST),
                 ],
             ],
         ),
@@ -98,14 +178,13 @@ pub fn assess(Totals { report, safe_harbor: facts, period, .. }: &Totals, counte
                         .sum(),
                     "It does not cover withdrawn imports. Their reports that showed a violation",
                 ),
-                counted(state_findings, "It does not cover state rules. Calls that may have broken one"),
             ],
             &[
                 &missing_calls,
                 &missing_opt_outs,
                 &[
                     counted(report.undetermined, "Reported calls that cannot be determined"),
-                    counted(report.rollout_passes, "Calls that a rollout allowed although they were not CLEAR"),
+                    counted(report.rollout_passes, ROLLOUT_PASSES),
                 ],
             ],
         ),
@@ -119,7 +198,7 @@ pub fn assess(Totals { report, safe_harbor: facts, period, .. }: &Totals, counte
                 )),
                 counted(opt_outs.migrated, "Opt-outs that were taken over from an earlier system"),
                 counted(opt_outs.dismissed_requests, DISMISSED_REQUESTS),
-                period.earlier_loss().map(|until| {
+                period.loss_outside().map(|until| {
                     format!("This ASSUMES that any opt-out lost in the log's gap before {until:.0} was entered again.")
                 }),
             ],
@@ -140,14 +219,14 @@ pub fn assess(Totals { report, safe_harbor: facts, period, .. }: &Totals, counte
         ),
         safeguard(
             "Records of the scrubbing process maintained (iv)",
-            gaps > 0 || (recorded < counted_checks && uncovered.is_none()),
+            gaps > 0 || (facts.checks_on_utc_days < counted_checks && uncovered.is_none()),
             &[Some(format!(
                 "Checks of this period in the audit log: {}. Checks counted by the system: {counted_checks}. Known gaps in the log: {gaps}.",
                 report.checks
             ))],
             &[&[
-                when(recorded + facts.checked_calls == 0, "No checks were recorded in this period."),
-                when(period.omissions.recording_off, "Recording was off in this period or the 31 days before it."),
+                when(recorded + facts.checked_calls == 0, NO_CHECKS),
+                when(period.omissions.recording_off, RECORDING_OFF),
                 counted(report.erased_checks, "Checks that were recorded and then erased on request"),
             ]],
         ),

@@ -1,110 +1,191 @@
 //! The tables of a compliance report, for its page and for the command line.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_clock::{DAY_MS, HOUR_MS, MINUTE_MS};
 use dnc_core::base::digits::thousands;
 use dnc_proto::v1;
 
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+
 use crate::calls::direct::DIRECT_ID;
 use crate::html::{NOT_MET, Table, UNDETERMINED, describe_reason};
+use crate::violations::review::Proposal;
 use crate::violations::{UndeterminedCause, ViolationKind};
 
-/// Returns the non-empty tables of the audit section, or none if that section is incomplete.
+/// Formats times in a report's time zone.
+pub struct Clock(TimeZone);
+
+impl Clock {
+    pub fn new(audit: &v1::AuditReport) -> Self {
+        Self(TimeZone::get(&audit.time_zone).unwrap_or(TimeZone::UTC))
+    }
+
+    pub fn name(&self) -> &str {
+        self.0.iana_name().unwrap_or("UTC")
+    }
+
+    pub fn date_and_time(&self, time: &str) -> String {
+        let format = |time: Timestamp| time.to_zoned(self.0.clone()).strftime("%b %-d, %Y, %-I:%M %p").to_string();
+        time.parse().map_or_else(|_| time.into(), format)
+    }
+}
+
+/// The code of a requirement's result, and its words. A router of release 0.4 or earlier returns only the `state`.
+pub fn result(requirement: &v1::Safeguard) -> (&str, &str) {
+    match (requirement.process.as_str(), requirement.state.as_str()) {
+        ("", "met") => ("met", "met"),
+        ("", "not_met") => ("not_met", NOT_MET),
+        ("", state) => (state, UNDETERMINED),
+        (process, _) => (process, &requirement.result),
+    }
+}
+
+/// A sentence for each kind of exception and each obstacle.
+pub fn exceptions(requirement: &v1::Safeguard) -> Vec<String> {
+    let sentence = |kind: &v1::SafeguardException| {
+        let reviews = [(kind.explained, "explained"), (kind.confirmed, "confirmed")].into_iter().filter(|it| it.0 > 0);
+        let reviews = Vec::from_iter(reviews.map(|(count, result)| format!("{} {result}", thousands(count))));
+        let reviews = if reviews.is_empty() { String::new() } else { format!(" ({})", reviews.join(", ")) };
+        format!("{}: {}{reviews}.", kind.label, thousands(kind.count))
+    };
+    let evidence = requirement.process.is_empty().then(|| requirement.evidence.clone());
+    requirement.exceptions.iter().map(sentence).chain(requirement.obstacles.iter().cloned()).chain(evidence).collect()
+}
+
+/// All non-empty tables of the audit section, or none if that section is incomplete.
 pub fn tables(audit: &v1::AuditReport) -> Vec<Table> {
-    let row = |label: &str, count: u64| vec![label.to_owned(), thousands(count)];
-    let breakdown = |label: &str, counts: &BTreeMap<String, u64>, describe: fn(&str) -> &str| {
-        counts.iter().map(|(name, count)| row(&format!("{label}: {}", describe(name)), *count)).collect::<Vec<_>>()
+    let row = |item: &v1::Safeguard| vec![item.requirement.clone(), result(item).1.into(), exceptions(item).join(" ")];
+    let results = Table {
+        title: "TSR safe harbor, 16 CFR 310.4(b)(3)",
+        head: &["Requirement", "Result", "Exceptions"],
+        rows: audit.safe_harbor.iter().map(row).collect(),
     };
-    let opt_outs = audit.opt_outs.unwrap_or_default();
-    let figures = [
-        vec![row("Checks recorded", audit.checks), row("CLEAR", audit.clear), row("LISTED", audit.listed)],
-        breakdown("LISTED", &audit.listed_by_reason, describe_reason),
-        vec![row("UNKNOWN", audit.unknown)],
-        breakdown("UNKNOWN", &audit.unknown_by_cause, describe_reason),
-        vec![
-            row("Check records erased (not included above)", audit.erased_checks),
-            row("Calls reported", audit.calls),
-            row("Violations", audit.violations),
-        ],
-        breakdown("Violations", &audit.violations_by_kind, violation_label),
-        vec![row("Calls that cannot be determined", audit.undetermined)],
-        breakdown("Cannot be determined", &audit.undetermined_by_cause, violation_label),
-        vec![
-            row("Opt-outs added to the internal DNC list", opt_outs.added),
-            row("Opt-outs removed from the internal DNC list", opt_outs.removed),
-        ],
-        vec![row("Reported calls after an opt-out", opt_outs.calls_after)],
-        vec![row("Reported calls between a request and its entry", opt_outs.calls_after_request)],
-        vec![vec![
-            "Longest delay from a request until its opt-out took effect".into(),
-            format_delay(opt_outs.honoured_within_ms),
-        ]],
-    ];
-    let safeguard = |item: &v1::Safeguard| {
-        let status = match item.state.as_str() {
-            "met" => "met",
-            "not_met" => NOT_MET,
-            _ => UNDETERMINED,
+    shown(audit, [results].into_iter().chain(summary_tables(audit)).chain(detail_tables(audit)))
+}
+
+fn shown(audit: &v1::AuditReport, tables: impl IntoIterator<Item = Table>) -> Vec<Table> {
+    tables.into_iter().filter(|table| audit.complete && !table.rows.is_empty()).collect()
+}
+
+pub fn summary_tables(audit: &v1::AuditReport) -> Vec<Table> {
+    let kinds = ViolationKind::ALL
+        .iter()
+        .filter_map(|kind| Some(vec![kind.label().into(), thousands(*audit.violations_by_kind.get(kind.as_str())?)]));
+    let rule = |rule: &v1::RuleResult| {
+        let name = match rule.policy.as_str() {
+            "hours" => "Calling hours",
+            "consent" => "Consent",
+            "state_rules" => "State lists and business relationships",
+            "attempts" => "Attempt limits",
+            other => other,
         };
-        vec![item.requirement.clone(), status.into(), item.evidence.clone()]
+        let counts = [rule.calls, rule.broken, rule.possibly_broken, rule.explained].map(thousands);
+        [name.into()].into_iter().chain(counts).collect()
     };
-    let missing = |item: &v1::MissingField| {
-        vec![item.record.replace("t_o", "t-o").replace('_', " "), field_label(&item.field), thousands(item.missing)]
-    };
-    let list_use = |item: &v1::ListUse| {
-        vec![
-            item.date.clone(),
-            item.registry.clone(),
-            item.version.to_string(),
-            item.list_date.clone(),
-            item.age_days.to_string(),
-        ]
-    };
-    let sync = |item: &v1::SyncShown| {
-        let texts = [&item.started_at, &item.registry, &item.trigger, &item.status].map(String::clone);
-        texts.into_iter().chain([item.added.to_string(), item.removed.to_string(), item.message.clone()]).collect()
-    };
-    let mut tables = vec![
+    let tables = [
+        Table { title: "Violations by kind", head: &["Kind", "Calls"], rows: kinds.collect() },
         Table {
-            title: "TSR safe harbor, 16 CFR 310.4(b)(3): what the records show",
-            head: &["Requirement", "Status", "Evidence"],
-            rows: audit.safe_harbor.iter().map(safeguard).collect(),
+            title: "State rules, calling hours and consent",
+            head: &["Rule", "Calls evaluated", "Broke it", "May have", "Explained"],
+            rows: audit.rules.iter().map(rule).collect(),
+        },
+    ];
+    shown(audit, tables)
+}
+
+/// The tables of the appendix.
+pub fn detail_tables(audit: &v1::AuditReport) -> Vec<Table> {
+    let row = |label: &str, count: u64| vec![label.to_owned(), thousands(count)];
+    let opt_outs = audit.opt_outs.unwrap_or_default();
+    let breakdown = |label: &str, counts: &BTreeMap<String, u64>, describe: fn(&str) -> &str| {
+        Vec::from_iter(counts.iter().map(|(name, count)| (format!("{label}: {}", describe(name)), *count)))
+    };
+    let named =
+        |counts: &[(&str, u64)]| Vec::from_iter(counts.iter().map(|(name, count)| (String::from(*name), *count)));
+    let counts = [
+        named(&[("Checks recorded", audit.checks), ("CLEAR", audit.clear)]),
+        breakdown("LISTED", &audit.listed_by_reason, describe_reason),
+        breakdown("UNKNOWN", &audit.unknown_by_cause, describe_reason),
+        breakdown("Calls that cannot be determined", &audit.undetermined_by_cause, violation_label),
+        named(&[
+            ("Check records erased (not included above)", audit.erased_checks),
+            ("Attempts that were not dialed", audit.not_dialed),
+            ("Opt-outs added to the internal DNC list", opt_outs.added),
+            ("Of those, taken over from an earlier system", opt_outs.migrated),
+            ("Opt-outs removed from the internal DNC list", opt_outs.removed),
+        ]),
+    ];
+    let delay = vec![
+        "Longest delay from a request until its opt-out took effect".into(),
+        format_delay(opt_outs.honoured_within_ms),
+    ];
+    let totals = counts.iter().flatten().filter(|(_, count)| *count > 0).map(|(label, count)| row(label, *count));
+    let mut missing = BTreeMap::<_, Vec<_>>::new();
+    for item in &audit.missing_fields {
+        let record = item.record.replace("t_o", "t-o").replace('_', " ");
+        missing.entry((record, Reverse(item.missing))).or_default().push(field_label(&item.field));
+    }
+    let gap = |gap: &v1::RecordGap| {
+        let review = gap.review.as_ref().map(describe_review).unwrap_or_default();
+        vec![gap.message.clone(), review, gap.finding_id.clone()]
+    };
+    let others = [
+        Table {
+            title: "Gaps and delays in the records",
+            head: &["Finding", "Review", "Finding ID"],
+            rows: audit.record_gaps.iter().map(gap).collect(),
         },
         Table {
-            title: "Safe harbor conditions that these records cannot assess",
-            head: &["Condition"],
-            rows: audit.not_assessed.iter().map(|condition| vec![condition.clone()]).collect(),
+            title: "Evidence for each requirement",
+            head: &["Requirement", "Evidence"],
+            rows: audit.safe_harbor.iter().map(|item| vec![item.requirement.clone(), item.evidence.clone()]).collect(),
         },
-        Table { title: "Audit log totals", head: &["Item", "Count"], rows: figures.concat() },
+        Table {
+            title: "Lists",
+            head: &["List", "Updates", "Failed updates", "Greatest age at a CLEAR check"],
+            rows: list_rows(audit),
+        },
+        Table { title: "Audit log totals", head: &["Item", "Count"], rows: totals.chain([delay]).collect() },
         Table {
             title: "Missing records of 16 CFR 310.5",
-            head: &["Record", "Field", "Records without it"],
-            rows: audit.missing_fields.iter().map(missing).collect(),
-        },
-        Table {
-            title: "Known gaps in the audit log",
-            head: &["Missing records"],
-            rows: audit.gaps.iter().map(|gap| vec![gap.message.clone()]).collect(),
-        },
-        Table {
-            title: "Oldest list version used for CLEAR results, by day",
-            head: &["Date", "Registry", "Version", "List date", "Age (days)"],
-            rows: audit.list_ages.iter().map(list_use).collect(),
-        },
-        Table {
-            title: "List updates (syncs and imports)",
-            head: &["Started", "Registry", "Trigger", "Status", "Added", "Removed", "Message"],
-            rows: audit.syncs.iter().map(sync).collect(),
+            head: &["Record", "Fields", "Records without them"],
+            rows: missing
+                .into_iter()
+                .map(|((record, count), fields)| vec![record, fields.join(", "), thousands(count.0)])
+                .collect(),
         },
     ];
-    tables.splice(1..1, call_tables(audit));
-    tables.into_iter().filter(|table| audit.complete && !table.rows.is_empty()).collect()
+    shown(audit, call_tables(audit).into_iter().chain(others))
+}
+
+fn list_rows(audit: &v1::AuditReport) -> Vec<Vec<String>> {
+    let names = audit.list_ages.iter().map(|list| &list.registry).chain(audit.syncs.iter().map(|sync| &sync.registry));
+    let row = |name: &String| {
+        let updates = |statuses: &[&str]| {
+            let own = audit.syncs.iter().filter(|sync| sync.registry == *name);
+            thousands(own.filter(|sync| statuses.contains(&&*sync.status)).count() as u64)
+        };
+        let age = audit.list_ages.iter().filter(|list| list.registry == *name).map(|list| list.age_days).max();
+        let age = age.map_or("not used".into(), |days| format!("{days} {}", if days == 1 { "day" } else { "days" }));
+        vec![name.clone(), updates(&["done"]), updates(&["failed", "held"]), age]
+    };
+    BTreeSet::from_iter(names).into_iter().map(row).collect()
+}
+
+fn describe_review(review: &v1::FindingReview) -> String {
+    let v1::FindingReview { result, reviewed_by, reference, reopened, .. } = review;
+    format!(
+        "{}{result} by {reviewed_by} ({reference})",
+        if *reopened { "REOPENED by new facts; had been " } else { "" }
+    )
 }
 
 /// The tables that list calls, worst first.
 fn call_tables(audit: &v1::AuditReport) -> Vec<Table> {
+    let clock = Clock::new(audit);
     let labeled = |parts: &[(&str, &String)]| {
         let parts = parts.iter().filter(|(_, text)| !text.is_empty());
         Vec::from_iter(parts.map(|(label, text)| format!("{label} {text}"))).join("; ")
@@ -116,23 +197,35 @@ fn call_tables(audit: &v1::AuditReport) -> Vec<Table> {
             [kinds, reasons] if kinds.is_empty() || reasons.is_empty() => kinds + &reasons,
             [kinds, reasons] => format!("{kinds} ({reasons})"),
         };
-        let names = labeled(&[("ID", &item.call_id), ("agent", &item.agent), ("campaign", &item.campaign)]);
-        let records = [
-            ("call", &item.call_record),
+        let description =
+            if item.rule.is_empty() { description } else { format!("{description}. Rule: {}", item.rule) };
+        let time = match item.local_time.as_str() {
+            "" => clock.date_and_time(&item.called_at),
+            local => format!("{} (their time: {local})", clock.date_and_time(&item.called_at)),
+        };
+        let proposal =
+            || (!item.proposal.is_empty()).then(|| format!("proposed: {}", Proposal::explanation(&item.proposal)));
+        let details = labeled(&[
+            ("ID", &item.call_id),
+            ("agent", &item.agent),
+            ("campaign", &item.campaign),
+            ("record", &item.call_record),
             ("check", &item.check_record),
             ("amendment", &item.amendment_record),
-            ("amended", &item.amended_at),
-        ];
-        vec![item.called_at.clone(), item.phone_number.clone(), description, names, labeled(&records)]
+            ("amended", &clock.date_and_time(&item.amended_at)),
+            ("finding", &item.finding_id),
+        ]);
+        let review = item.review.as_ref().map(describe_review).or_else(proposal).unwrap_or_default();
+        vec![time, item.phone_number.clone(), description, review, details]
     };
     let calls = |[title, partial_title]: [&'static str; 2], total: u64, items: &[v1::Violation]| Table {
         title: if total > items.len() as u64 { partial_title } else { title },
-        head: &["Called at", "Number", "Finding", "Call", "Records"],
+        head: &["Called at", "Number", "Finding", "Review", "Call"],
         rows: items.iter().map(call).collect(),
     };
-    let counts = |title, head: &'static [&'static str], counts: &BTreeMap<String, u64>, is_ranked: bool| {
+    let counts = |title, head: &'static [&'static str], counts: &BTreeMap<String, u64>| {
         let mut rows = Vec::from_iter(counts.iter().filter(|_| counts.keys().any(|name| !name.is_empty())));
-        rows.sort_by_key(|(_, count)| is_ranked.then_some(Reverse(**count)));
+        rows.sort_by_key(|(_, count)| Reverse(**count));
         let row = |(name, count): (&String, &u64)| {
             vec![if name.is_empty() { "(not reported)".into() } else { name.clone() }, thousands(*count)]
         };
@@ -156,17 +249,33 @@ fn call_tables(audit: &v1::AuditReport) -> Vec<Table> {
             .chain((log.correction == "notes_read").then(|| "notes confirmed as read".into()));
         let effect = format!("{} (import {}): {}", log.file_name, log.import_id, Vec::from_iter(effects).join("; "));
         let source = labeled(&[("by", &log.corrected_by), ("record", &log.correction_record)]);
-        vec![log.corrected_at.clone(), effect, format!("{} ({source})", log.reason)]
+        (
+            log.corrected_at.parse::<Timestamp>().ok(),
+            vec![clock.date_and_time(&log.corrected_at), effect, format!("{} ({source})", log.reason)],
+        )
     };
+    let review = |review: &v1::FindingReview| {
+        let subject = if review.result == "dismissed" { "requests not to be called" } else { "findings" };
+        let reopened = if review.reopened { ", and REOPENED by new facts" } else { "" };
+        let effect = format!("{subject} {}{reopened}: {}", review.result, thousands(review.findings));
+        let source =
+            labeled(&[("by", &review.reviewed_by), ("reference", &review.reference), ("record", &review.record)]);
+        (
+            review.reviewed_at.parse::<Timestamp>().ok(),
+            vec![clock.date_and_time(&review.reviewed_at), effect, format!("{} ({source})", review.reason)],
+        )
+    };
+    let corrections = audit.call_logs.iter().filter(|log| !log.correction.is_empty()).map(correction);
+    let mut reviews = Vec::from_iter(audit.reviews.iter().map(review).chain(corrections));
+    reviews.sort();
     vec![
         calls(
             ["Violations, worst first", "The 1,000 worst violations (dnc calls violations lists all)"],
             audit.violations,
             &audit.first_violations,
         ),
-        counts("Violations by agent", &["Agent", "Violations"], &audit.violations_by_agent, true),
-        counts("Violations by campaign", &["Campaign", "Violations"], &audit.violations_by_campaign, true),
-        counts("Violations by day", &["Date", "Violations"], &audit.violations_by_day, false),
+        counts("Violations by agent", &["Agent", "Violations"], &audit.violations_by_agent),
+        counts("Violations by campaign", &["Campaign", "Violations"], &audit.violations_by_campaign),
         calls(
             [
                 "Calls that broke a policy that was not enforced",
@@ -208,9 +317,9 @@ fn call_tables(audit: &v1::AuditReport) -> Vec<Table> {
             rows: audit.call_logs.iter().filter_map(open_log).collect(),
         },
         Table {
-            title: "Corrections of call logs",
-            head: &["Corrected at", "File, and effect on this period", "Reason"],
-            rows: audit.call_logs.iter().filter(|log| !log.correction.is_empty()).map(correction).collect(),
+            title: "Reviews and corrections",
+            head: &["Time", "Effect on this period", "Reason"],
+            rows: reviews.into_iter().map(|(_, row)| row).collect(),
         },
     ]
 }

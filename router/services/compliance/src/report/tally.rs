@@ -1,11 +1,10 @@
 //! Accumulates the totals of a compliance report from a period's audit records and call results. Does no I/O.
 
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
 
 use dnc_audit::archive::name::{BlockName, RecordId};
 use dnc_audit::convert;
-use dnc_clock::{DAY_MS, format_rfc3339};
+use dnc_clock::format_rfc3339;
 use dnc_core::base::ids::RequestId;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_proof::block::Block;
@@ -15,13 +14,18 @@ use dnc_proto::v1;
 use jiff::civil::Date;
 
 use super::delays::EntryDelays;
+use super::process::ProcessTally;
+use super::reviews::ReviewTally;
 use super::violations::DEFAULT_PAGE_SIZE;
+use crate::calendar::Calendar;
 use crate::calls::details::ROLLOUT_PASS;
 use crate::calls::direct::{DIRECT_ID, DIRECT_NAME};
 use crate::calls::{REQUIRED_FIELDS, RowKind};
 use crate::period::{Period, unread_note};
+use crate::policy_document::DocumentVersion;
+use crate::record_gaps::RecordGap;
 use crate::violations::assessment::{FederalAge, OptOutStatus};
-use crate::violations::corrections::UnreadRow;
+use crate::violations::corrections::{Corrections, UnreadRow};
 use crate::violations::dictionary::{Dictionary, NameTable};
 use crate::violations::events::{EventReader, list_versions, original_added_ms, timed_outcomes};
 use crate::violations::facts::TextHash;
@@ -32,7 +36,7 @@ const UNRECORDED: &str = "(not recorded by the earlier release)";
 
 /// Accumulates the figures of a report.
 pub struct Tally {
-    period: RangeInclusive<Date>,
+    calendar: Calendar,
     report: v1::AuditReport,
     opt_outs: v1::OptOutReport,
     pub delays: EntryDelays,
@@ -40,8 +44,12 @@ pub struct Tally {
     lists: BTreeMap<(Date, String), (Date, u64)>,
     conclusions: BTreeMap<Conclusion, u64>,
     policy_warnings: BTreeMap<&'static str, u64>,
-    /// The count of violations by agent, by campaign, and by day since 1970.
-    violations: (BTreeMap<TextHash, u64>, BTreeMap<TextHash, u64>, BTreeMap<u64, u64>),
+    violations_by_agent: BTreeMap<TextHash, u64>,
+    violations_by_campaign: BTreeMap<TextHash, u64>,
+    days: BTreeMap<Date, v1::CallDay>,
+    process: ProcessTally,
+    reviews: ReviewTally,
+    pub gaps: Vec<RecordGap>,
     call_logs: BTreeMap<RequestId, v1::CallLogStatus>,
     /// The count of calls for each set of missing fields.
     calls_missing: BTreeMap<u16, u64>,
@@ -55,6 +63,8 @@ pub struct Tally {
 pub struct Totals {
     pub report: v1::AuditReport,
     pub safe_harbor: SafeHarborFacts,
+    pub process: ProcessTally,
+    pub gaps: Vec<RecordGap>,
     pub period: Period,
     pub dictionary: Dictionary,
 }
@@ -63,6 +73,13 @@ pub struct Totals {
 pub struct SafeHarborFacts {
     /// The greatest age of a federal list at a call or at a CLEAR check, in days.
     pub oldest_federal_days: Option<i64>,
+    /// The same for CLEAR checks alone.
+    pub oldest_checked_days: Option<i64>,
+    /// The recorded checks on the UTC days that have the period's dates. The check counters have only such days.
+    pub checks_on_utc_days: u64,
+    /// Whether calls of the period, or changes from its start on, were erased or have expired.
+    pub has_erasures: bool,
+    pub has_expired: bool,
     /// Calls that have a check, which may be from before the period.
     pub checked_calls: u64,
     /// Calls whose lists at the time are not known.
@@ -80,36 +97,43 @@ pub struct SafeHarborFacts {
 }
 
 impl Tally {
-    pub fn new(period: RangeInclusive<Date>, gaps: &[Gap]) -> Tally {
+    pub fn new(calendar: Calendar, gaps: &[Gap]) -> Tally {
         let report =
             v1::AuditReport { gaps: gaps.iter().map(convert::gap_to_proto).collect(), ..v1::AuditReport::default() };
-        let (opt_outs, lists, conclusions, policy_warnings, violations, call_logs, calls_missing, missing, safe_harbor) =
-            Default::default();
         Tally {
-            period,
-            delays: EntryDelays::default(),
+            calendar,
             report,
-            opt_outs,
-            lists,
-            conclusions,
-            policy_warnings,
-            violations,
-            call_logs,
-            calls_missing,
-            missing,
-            safe_harbor,
+            opt_outs: Default::default(),
+            delays: Default::default(),
+            lists: Default::default(),
+            conclusions: Default::default(),
+            policy_warnings: Default::default(),
+            violations_by_agent: Default::default(),
+            violations_by_campaign: Default::default(),
+            days: Default::default(),
+            process: Default::default(),
+            reviews: Default::default(),
+            gaps: Vec::new(),
+            call_logs: Default::default(),
+            calls_missing: Default::default(),
+            missing: Default::default(),
+            safe_harbor: Default::default(),
         }
     }
 
-    /// Counts the checks or changes of a block, if it is in the period.
+    /// Counts those checks or changes of a block that are in the period.
     pub fn add_block(&mut self, name: &BlockName, block: &Block, outcomes: &[RecordOutcome], reader: &EventReader) {
-        let (records, day) = (block.records(), name.partition.day);
-        if !self.period.contains(&day) || name.partition.kind == RecordKind::Calls {
+        let (records, kind) = (block.records(), name.partition.kind);
+        if kind == RecordKind::Checks && self.calendar.days().contains(&name.partition.day) {
+            self.safe_harbor.checks_on_utc_days += records.len() as u64;
+        }
+        if !self.calendar.utc_days().contains(&name.partition.day) || kind == RecordKind::Calls {
             return;
         }
-        if name.partition.kind == RecordKind::Changes {
+        if kind == RecordKind::Changes {
+            let times = self.calendar.times();
             let is_new = |(at_ms, outcome): &(u64, &RecordOutcome)| {
-                original_added_ms(outcome.detail("added_at"), *at_ms).is_none()
+                times.contains(at_ms) && original_added_ms(outcome.detail("added_at"), *at_ms).is_none()
             };
             for (row, (at_ms, outcome)) in
                 timed_outcomes(block, outcomes).enumerate().filter(|(_, change)| is_new(change))
@@ -121,9 +145,22 @@ impl Tally {
             }
             return;
         }
-        let mut counts = vec![0; outcomes.len()];
-        (0..records.len()).for_each(|row| counts[records.row(row).1] += 1);
-        outcomes.iter().zip(counts).for_each(|(outcome, count)| self.add_checks(day, outcome, count, reader));
+        let mut by_day = BTreeMap::new();
+        for head in records.heads() {
+            // An erased record may have lost its time.
+            let at_ms = if head.at_ms == 0 {
+                convert::midnight_ms(name.partition.day).max(*self.calendar.times().start())
+            } else {
+                head.at_ms
+            };
+            let Some(day) = self.calendar.day_of(at_ms) else { continue };
+            let counts = by_day.entry(day).or_insert_with(|| vec![0; outcomes.len()]);
+            head.rows.for_each(|row| counts[records.row(row).1] += 1);
+        }
+        for (day, counts) in by_day {
+            let used = outcomes.iter().zip(counts).filter(|(_, count)| *count > 0);
+            used.for_each(|(outcome, count)| self.add_checks((day, name.partition.day), outcome, count, reader));
+        }
     }
 
     pub fn add_change(&mut self, outcome: &RecordOutcome) {
@@ -155,7 +192,8 @@ impl Tally {
         }
     }
 
-    fn add_checks(&mut self, day: Date, outcome: &RecordOutcome, count: u64, reader: &EventReader) {
+    /// A list's age counts UTC days, as it did for the check.
+    fn add_checks(&mut self, (day, utc_day): (Date, Date), outcome: &RecordOutcome, count: u64, reader: &EventReader) {
         let report = &mut self.report;
         match outcome.verdict.as_str() {
             "CLEAR" => {
@@ -163,7 +201,8 @@ impl Tally {
                 for (registry, date, version) in list_versions(outcome) {
                     let oldest = self.lists.entry((day, registry.into())).or_insert((date, version));
                     *oldest = (date, version).min(*oldest);
-                    let age = reader.is_federal(registry).then(|| (day - date).get_days().into());
+                    let age = reader.is_federal(registry).then(|| (utc_day - date).get_days().into());
+                    self.safe_harbor.oldest_checked_days = self.safe_harbor.oldest_checked_days.max(age);
                     self.safe_harbor.oldest_federal_days = self.safe_harbor.oldest_federal_days.max(age);
                 }
             }
@@ -204,7 +243,7 @@ impl Tally {
         }));
     }
 
-    pub fn add_item(&mut self, item: &ReportItem, dictionary: &Dictionary) {
+    pub fn add_item(&mut self, item: &ReportItem, dictionary: &Dictionary, corrections: &Corrections) {
         match item {
             ReportItem::Call(call) => self.add_call(call, dictionary),
             ReportItem::Withdrawn(call, import) => {
@@ -212,9 +251,11 @@ impl Tally {
                 log.withdrawn_calls += 1;
                 log.withdrawn_violations += u64::from(call.result.is_violation());
             }
+            ReportItem::Skipped(row) if row.kind == RowKind::NotDialed => self.report.not_dialed += 1,
             ReportItem::Skipped(row) => self.add_rows(*row, 1),
-            ReportItem::RequestNotEntered(OpenRequest { is_dismissed: true, .. }) => {
-                self.opt_outs.dismissed_requests += 1
+            ReportItem::RequestNotEntered(request @ OpenRequest { is_dismissed: true, .. }) => {
+                self.opt_outs.dismissed_requests += 1;
+                self.reviews.add_dismissal(request, corrections);
             }
             ReportItem::RequestNotEntered(OpenRequest { number, times: [at_ms, _], import, .. }) => {
                 self.opt_outs.not_entered += 1;
@@ -237,21 +278,31 @@ impl Tally {
             _ if row.is_dismissed => &mut log.dismissed,
             RowKind::Rejected => &mut log.rejected,
             RowKind::Filtered => &mut log.filtered,
-            RowKind::Inbound => &mut log.inbound,
+            RowKind::Inbound | RowKind::NotDialed => &mut log.inbound,
         } += count;
         self.safe_harbor.unread_rows += if row.may_be_call() { count } else { 0 };
     }
 
-    fn add_call(&mut self, AssessedCall { result, missing, agent, at_ms, .. }: &AssessedCall, dictionary: &Dictionary) {
+    fn add_call(&mut self, call: &AssessedCall, dictionary: &Dictionary) {
+        let AssessedCall { result, missing, agent, at_ms, .. } = call;
+        self.process.add_call(call);
+        call.review.iter().for_each(|latest| self.reviews.add(&latest.review, latest.is_reopened));
         let (report, facts) = (&mut self.report, &mut self.safe_harbor);
         *self.conclusions.entry(result.conclusion()).or_default() += 1;
         *self.calls_missing.entry(*missing).or_default() += 1;
         result.warnings().for_each(|warning| *self.policy_warnings.entry(warning).or_default() += 1);
         if result.is_violation() {
-            *self.violations.0.entry(dictionary.agents.key(*agent)).or_default() += 1;
-            *self.violations.1.entry(dictionary.campaigns.key(result.facts.stated.names.campaign())).or_default() += 1;
-            *self.violations.2.entry(at_ms / DAY_MS).or_default() += 1;
+            let campaign = dictionary.campaigns.key(result.facts.stated.names.campaign());
+            *self.violations_by_agent.entry(dictionary.agents.key(*agent)).or_default() += 1;
+            *self.violations_by_campaign.entry(campaign).or_default() += 1;
         }
+        if let Some(day) = self.calendar.day_of(*at_ms).map(|day| self.days.entry(day).or_default()) {
+            day.calls += 1;
+            day.violations += u64::from(result.is_violation());
+            day.undetermined += u64::from(matches!(result.conclusion(), Conclusion::Undetermined(_)));
+        }
+        report.proposed_reviews += u64::from(call.proposal.is_some() && call.review_result().is_none());
+        report.calls_covered_by_scrub += u64::from(result.is_covered_by_scrub);
         report.amendments += u64::from(result.amendment.is_some());
         report.policy_breaches += u64::from(result.is_policy_breach());
         report.calls_with_assumptions += u64::from(result.is_assumed);
@@ -280,7 +331,13 @@ impl Tally {
             lists,
             conclusions,
             policy_warnings,
-            violations,
+            violations_by_agent,
+            violations_by_campaign,
+            days,
+            process,
+            mut reviews,
+            mut gaps,
+            calendar,
             mut call_logs,
             calls_missing,
             missing,
@@ -345,20 +402,33 @@ impl Tally {
             registry,
             version,
             list_date: date.to_string(),
-            age_days: (day - date).get_days().into(),
+            age_days: (day - date).get_days().max(0).into(),
         };
+        let opt_outs = self.delays.add_to(opt_outs, &mut gaps);
+        gaps.extend((safe_harbor.has_erasures || report.erased_checks > 0).then(|| period.erasures()));
+        let gaps = Vec::from_iter(gaps.into_iter().map(|gap| period.with_review(gap)));
+        for gap in &gaps {
+            gap.review.iter().for_each(|review| reviews.add(review, gap.review_result().is_none()));
+        }
+        let days = Vec::from_iter(days.into_iter().map(|(date, day)| v1::CallDay { date: date.to_string(), ..day }));
+        let policy_document = DocumentVersion::in_effect(&period.policy_documents, *calendar.days().end());
         report.syncs.sort_by(|a, b| a.started_at.cmp(&b.started_at));
         let report = v1::AuditReport {
             complete: true,
             log_started_at: period.coverage.started_at(),
             call_logs: call_logs.into_values().collect(),
-            violations_by_agent: by_name(violations.0, &dictionary.agents),
-            violations_by_campaign: by_name(violations.1, &dictionary.campaigns),
-            violations_by_day: violations
-                .2
-                .into_iter()
-                .map(|(day, count)| (dnc_clock::utc_date(day * DAY_MS).to_string(), count))
+            violations_by_agent: by_name(violations_by_agent, &dictionary.agents),
+            violations_by_campaign: by_name(violations_by_campaign, &dictionary.campaigns),
+            violations_by_day: days
+                .iter()
+                .filter(|day| day.violations > 0)
+                .map(|day| (day.date.clone(), day.violations))
                 .collect(),
+            days,
+            time_zone: calendar.zone_name().into(),
+            rules: process.rules(),
+            reviews: reviews.finish(),
+            policy_document: policy_document.map(DocumentVersion::to_proto),
             policy_warnings: policy_warnings.into_iter().map(|(name, count)| (name.into(), count)).collect(),
             checks: report.clear + report.listed + report.unknown,
             violations: report.violations_by_kind.values().sum(),
@@ -367,10 +437,10 @@ impl Tally {
                 .map(|((record, field), missing)| v1::MissingField { record: record.into(), field, missing })
                 .collect(),
             list_ages: lists.into_iter().map(list_use).collect(),
-            opt_outs: Some(self.delays.add_to(opt_outs)),
+            opt_outs: Some(opt_outs),
             ..report
         };
-        Totals { report, safe_harbor, period, dictionary }
+        Totals { report, safe_harbor, process, gaps, period, dictionary }
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::collections::BinaryHeap;
 use std::io;
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use dnc_audit::archive::ScanScope;
@@ -16,13 +15,13 @@ use dnc_files::spreadsheet::{csv_line, harmless};
 use dnc_proof::entry::RecordKind;
 use dnc_proto::v1;
 use futures::StreamExt;
-use jiff::civil::Date;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::evaluation::RUN_LENGTH;
 use super::sort::{Sortable, SortedValues, Sorter};
 use crate::ComplianceService;
+use crate::calendar::Calendar;
 use crate::violations::dictionary::Dictionary;
 use crate::violations::{AssessedCall, Selection};
 
@@ -33,7 +32,7 @@ const MAX_PAGE_SIZE: u32 = 10_000;
 const CALLS_PER_PAGE: u64 = if cfg!(test) { 10 } else { 1_000_000 };
 /// The approximate size of each chunk of an export.
 const CHUNK_BYTES: usize = 1 << 20;
-const HEADER: [&str; 12] = [
+const HEADER: [&str; 17] = [
     "called_at",
     "phone_number",
     "kind",
@@ -46,6 +45,11 @@ const HEADER: [&str; 12] = [
     "amendment_record",
     "agent",
     "campaign",
+    "local_time",
+    "rule",
+    "finding_id",
+    "proposal",
+    "review",
 ];
 
 /// A call's position in the sort order: its time and record ID.
@@ -86,7 +90,7 @@ impl ComplianceService {
     pub async fn violations(
         &self,
         tenant: TenantId,
-        days: RangeInclusive<Date>,
+        calendar: Calendar,
         request: v1::ListViolationsRequest,
     ) -> Result<v1::ListViolationsResponse, Error> {
         let limit = match request.limit {
@@ -96,14 +100,15 @@ impl ComplianceService {
         } as usize;
         let selection = Selection::from_flags(request.undetermined, request.policy_warnings)?;
         let from = if request.cursor.is_empty() {
-            (convert::midnight_ms(*days.start()), RecordId::default())
+            (*calendar.times().start(), RecordId::default())
         } else {
-            parse_cursor(&request.cursor, &days)?
+            parse_cursor(&request.cursor, &calendar)?
         };
         let work = async {
             let dir = convert::archive_dir(&self.cluster.snapshot().catalog, Some(tenant))?;
             let (log, behind) = self.audit.prepare_read(&dir, "violations", Instant::now() + CATCH_UP_TIMEOUT).await?;
-            let rest = ScanScope::new(&dir, dnc_clock::utc_date(from.0)..=*days.end(), Some(RecordKind::Calls));
+            let days = calendar.day_of(from.0).unwrap_or(*calendar.days().start())..=*calendar.days().end();
+            let rest = ScanScope::new(&dir, days.clone(), Some(RecordKind::Calls));
             let (counts, mut calls) = (self.audit.archiver()?.inventory(&log).await?.records_per_day(&rest), 0);
             let next_page_day = counts.into_iter().find(|(_, count)| {
                 calls += count;
@@ -111,7 +116,12 @@ impl ComplianceService {
             });
             let last = next_page_day.and_then(|(day, _)| day.yesterday().ok()).unwrap_or(*days.end());
             let evaluation = self
-                .read_period((&log, behind), (tenant, &dir), dnc_clock::utc_date(from.0)..=last, request.default_start)
+                .read_period(
+                    (&log, behind),
+                    (tenant, &dir),
+                    &calendar.with_days(*days.start()..=last),
+                    request.default_start,
+                )
                 .await?;
             let keep = move |earliest: &mut FirstCalls<()>, assessed: &AssessedCall| {
                 if assessed.is_in(selection) && (assessed.at_ms, assessed.record) >= from {
@@ -124,7 +134,7 @@ impl ComplianceService {
                 (totals.omissions(totals.period.omissions.notes()), earliest.finish());
             let next =
                 assessed_calls.drain(limit.min(assessed_calls.len())..).next().map(|next| (next.at_ms, next.record));
-            let next = next.or(next_page_day.map(|(day, _)| (convert::midnight_ms(day), RecordId::default())));
+            let next = next.or(next_page_day.map(|_| (totals.period.times.end() + 1, RecordId::default())));
             Ok(v1::ListViolationsResponse {
                 violations: assessed_calls
                     .into_iter()
@@ -143,7 +153,7 @@ impl ComplianceService {
     pub async fn export_violations(
         &self,
         tenant: TenantId,
-        days: RangeInclusive<Date>,
+        calendar: Calendar,
         has_default_start: bool,
         selection: Selection,
     ) -> Result<Export, Error> {
@@ -151,7 +161,7 @@ impl ComplianceService {
         let work = async {
             let dir = convert::archive_dir(&self.cluster.snapshot().catalog, Some(tenant))?;
             let (log, behind) = self.audit.prepare_read(&dir, "violations", Instant::now() + CATCH_UP_TIMEOUT).await?;
-            let evaluation = self.read_period((&log, behind), (tenant, &dir), days, has_default_start).await?;
+            let evaluation = self.read_period((&log, behind), (tenant, &dir), &calendar, has_default_start).await?;
             let keep = move |sorter: &mut Sorter<AssessedCall>, assessed: &AssessedCall| {
                 if assessed.is_in(selection) { sorter.push(assessed.clone()) } else { Ok(()) }
             };
@@ -171,9 +181,9 @@ impl ComplianceService {
     }
 }
 
-fn parse_cursor(text: &str, days: &RangeInclusive<Date>) -> Result<Cursor, InvalidField> {
+fn parse_cursor(text: &str, calendar: &Calendar) -> Result<Cursor, InvalidField> {
     let parsed = text.split_once('_').and_then(|(at_ms, record)| Some((at_ms.parse().ok()?, record.parse().ok()?)));
-    let parsed = parsed.filter(|(at_ms, _)| days.contains(&dnc_clock::utc_date(*at_ms)));
+    let parsed = parsed.filter(|(at_ms, _)| calendar.times().contains(at_ms));
     parsed.ok_or_else(|| InvalidField::new("cursor", "must be the cursor returned with the previous page"))
 }
 
@@ -219,6 +229,11 @@ fn next_chunk(
             assessed.amendment_record,
             harmless(&assessed.agent).into_owned(),
             harmless(&assessed.campaign).into_owned(),
+            assessed.local_time,
+            harmless(&assessed.rule).into_owned(),
+            assessed.finding_id,
+            assessed.proposal,
+            assessed.review.map(|it| if it.reopened { "reopened".into() } else { it.result }).unwrap_or_default(),
         ])?;
     }
     chunk.into_inner().map_err(csv::IntoInnerError::into_error)

@@ -80,7 +80,7 @@ async fn no_deleted_file_shortens_any_result_silently() {
         let report = fixture.report(days.clone()).await;
         assert!(!report.complete || (report.checks, report.calls, report.violations) == (4, 1, 1), "{file:?}");
         let request = v1::ListViolationsRequest::default();
-        let page = fixture.compliance().violations(DEFAULT_TENANT_ID, days.clone(), request).await;
+        let page = fixture.compliance().violations(DEFAULT_TENANT_ID, Calendar::utc(days.clone()), request).await;
         assert!(page.ok().is_none_or(|page| page.violations.len() == 1), "{file:?}");
         let proofs = |evidence: v1::NumberEvidence| Proof::decode_all(&evidence.proof).expect("proofs").len();
         assert!(fixture.evidence(ANN).await.ok().is_none_or(|evidence| proofs(evidence) == 4), "{file:?}");

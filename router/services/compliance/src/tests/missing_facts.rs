@@ -281,7 +281,8 @@ async fn less_information_only_makes_calls_undetermined_and_all_pages_agree() {
             world.fixture.report(day..=day).await,
             ComplianceExt::report(&ComplianceService { coverage, ..service }, day..=day).await,
         );
-        assert!(late.safe_harbor.iter().chain(&report.safe_harbor[..3]).all(|requirement| requirement.state != "met"));
+        let mut requirements = late.safe_harbor.iter().chain(&report.safe_harbor[..3]);
+        assert!(requirements.all(|requirement| requirement.state != "met" && requirement.process != "met"));
         assert_eq!(
             (report.calls, report.call_logs[0].rejected),
             (request.calls.len() as u64, request.unread_rows.len() as u64)

@@ -4,6 +4,7 @@
 mod call_logs;
 mod completeness;
 mod missing_facts;
+mod process;
 mod simulated_year;
 mod violations;
 
@@ -47,10 +48,11 @@ trait ComplianceExt {
     fn compliance(&self) -> ComplianceService;
 
     async fn report(&self, days: std::ops::RangeInclusive<jiff::civil::Date>) -> v1::AuditReport {
-        let period =
-            Some(v1::Period { start_date: days.start().to_string(), end_date: days.end().to_string(), days: 0 });
-        let base = v1::ComplianceReport { period, ..v1::ComplianceReport::default() };
-        self.compliance().report(DEFAULT_TENANT_ID, &base, false, JOB_TIMEOUT).await.expect("the router has an archive")
+        let request = (&Default::default(), &Calendar::utc(days));
+        self.compliance()
+            .report(DEFAULT_TENANT_ID, request, false, JOB_TIMEOUT)
+            .await
+            .expect("the router has an archive")
     }
 
     async fn evidence(&self, phone_number: &str) -> Result<v1::NumberEvidence, Error> {

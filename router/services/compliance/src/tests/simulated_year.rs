@@ -332,7 +332,7 @@ impl Simulation {
                 let page = self
                     .fixture
                     .compliance()
-                    .violations(DEFAULT_TENANT_ID, days, request.clone())
+                    .violations(DEFAULT_TENANT_ID, Calendar::utc(days), request.clone())
                     .await
                     .expect("listed");
                 for violation in page.violations {

@@ -17,7 +17,7 @@ use dnc_proof::facts::RecordOutcome;
 use super::*;
 
 /// Noon UTC, yesterday.
-fn called_ms() -> u64 {
+pub fn called_ms() -> u64 {
     convert::midnight_ms(today()) - DAY_MS / 2
 }
 
@@ -41,13 +41,13 @@ pub async fn fixture_with_history() -> AuditFixture {
 }
 
 /// Records a CLEAR check 1 hour before the call.
-async fn record_clear_check(fixture: &AuditFixture, phone_number: &str, valid_until_ms: Option<u64>) {
+pub async fn record_clear_check(fixture: &AuditFixture, phone_number: &str, valid_until_ms: Option<u64>) {
     let evaluation = Evaluation { evidence: vec![], valid_until_ms, ..clear_evaluation("federal") };
     record_checks_at(&fixture.audit, DEFAULT_TENANT_ID, called_ms() - 3_600_000, &[phone_number], evaluation).await;
 }
 
 /// Reports a call to each number, and returns the report of that day.
-async fn report_calls(fixture: &AuditFixture, numbers: &[&str]) -> v1::AuditReport {
+pub async fn report_calls(fixture: &AuditFixture, numbers: &[&str]) -> v1::AuditReport {
     let call = |number: &&str| v1::MadeCall {
         phone_number: (*number).into(),
         called_at: format_rfc3339(called_ms()),
@@ -59,7 +59,7 @@ async fn report_calls(fixture: &AuditFixture, numbers: &[&str]) -> v1::AuditRepo
 }
 
 /// Adds an opt-out of `ANN` to its shard, without an audit record.
-async fn store_opt_out(fixture: &AuditFixture, added_ms: u64, requested_ms: Option<u64>) {
+pub async fn store_opt_out(fixture: &AuditFixture, added_ms: u64, requested_ms: Option<u64>) {
     let catalog = &fixture.fake.snapshot().catalog;
     let suppression = Suppression {
         id: RequestId(1),
@@ -80,11 +80,11 @@ async fn store_opt_out(fixture: &AuditFixture, added_ms: u64, requested_ms: Opti
     fixture.fake.shared().write(shard, &command, Instant::now() + JOB_TIMEOUT).await.expect("written");
 }
 
-fn safe_harbor_states(report: &v1::AuditReport) -> Vec<&str> {
+pub fn safe_harbor_states(report: &v1::AuditReport) -> Vec<&str> {
     report.safe_harbor.iter().map(|requirement| &*requirement.state).collect()
 }
 
-fn violations(report: &v1::AuditReport) -> Vec<(&str, &str)> {
+pub fn violations(report: &v1::AuditReport) -> Vec<(&str, &str)> {
     report.first_violations.iter().map(|item| (&*item.phone_number, &*item.kind)).collect()
 }
 
@@ -169,7 +169,7 @@ async fn a_backdated_opt_out_is_a_dated_amendment_in_the_report_the_export_and_t
     assert_eq!((&*violation.verdict, &violation.amended_at), ("CLEAR", &format_rfc3339(actor.at_ms)));
     let export = fixture
         .compliance()
-        .export_violations(DEFAULT_TENANT_ID, day..=day, false, crate::Selection::Violations)
+        .export_violations(DEFAULT_TENANT_ID, Calendar::utc(day..=day), false, crate::Selection::Violations)
         .await
         .expect("started");
     let csv =
@@ -277,7 +277,7 @@ async fn report_counts_records_and_lists_calls_without_a_clear_check() {
     let base = v1::ComplianceReport { period, total_checks: 2, ..v1::ComplianceReport::default() };
     let report = fixture
         .compliance()
-        .report(DEFAULT_TENANT_ID, &base, false, JOB_TIMEOUT)
+        .report(DEFAULT_TENANT_ID, (&base, &Calendar::utc(today()..=today())), false, JOB_TIMEOUT)
         .await
         .expect("the router has an archive");
     assert_eq!((report.complete, report.checks, report.listed, report.calls), (true, 2, 1, 4), "{report:?}");

@@ -42,6 +42,14 @@ impl CheckAddresses {
         }
     }
 
+    /// The time zones of a number's owner, who lives in `states` if those are known.
+    pub fn zones(&self, states: TextHash, number: u64) -> Vec<jiff::tz::TimeZone> {
+        let Ok(number) = PhoneNumber::from_u64(number) else { return Vec::new() };
+        let address = self.0.get(&states).filter(|_| !states.is_empty()).and_then(|all| all.first().copied());
+        let location = address.unwrap_or_default().locate(LocationId::for_number(number), &LAW);
+        location.zones().into_iter().map(|zone| zone.rules().clone()).collect()
+    }
+
     pub fn hours(&self, check: &CheckEvent, rules: TextHash, number: u64, at_ms: u64) -> Option<ProfileTable> {
         let location = check.stored.location;
         let key = if location.is_empty() { check.facts.states } else { location };

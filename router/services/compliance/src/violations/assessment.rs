@@ -42,11 +42,15 @@ pub enum FederalAge {
 pub struct Assessment {
     /// Empty unless the call is a violation under every reading.
     pub violations: ViolationKinds,
+    /// The violations of the other readings.
+    pub possible_violations: ViolationKinds,
     pub doubts: UndeterminedCauses,
     /// The verdict of the lists at the time of the call.
     pub verdict: StoredVerdict,
     /// Whether it is taken from the call's check, because those lists or settings are gone.
     pub is_by_check: bool,
+    /// Whether the number joined the federal list after a scrub that still counts.
+    pub is_covered_by_scrub: bool,
     pub opt_out: OptOutStatus,
     pub federal_age: FederalAge,
     /// The results for hours, consent, state rules and attempts, in any mode. A policy that was not evaluated has none.
@@ -75,7 +79,7 @@ impl FederalAge {
         matches!(self, Self::Days(days) if days > FEDERAL_MAX_AGE_DAYS.into())
     }
 
-    fn fails(self) -> bool {
+    pub fn fails(self) -> bool {
         self == Self::NoList || self.is_too_old()
     }
 }
@@ -103,8 +107,11 @@ impl Assessment {
             0 => milder.violations,
             common => ViolationKinds(common),
         };
+        let all = both.map(|reading| reading.violations.0 | reading.possible_violations.0);
         Self {
             violations,
+            possible_violations: ViolationKinds((all[0] | all[1]) & !violations.0),
+            is_covered_by_scrub: self.is_covered_by_scrub || other.is_covered_by_scrub,
             doubts,
             verdict: if self.verdict.as_str() == other.verdict.as_str() {
                 milder.verdict
@@ -140,6 +147,11 @@ impl Assessment {
 
     pub fn is_violation(&self) -> bool {
         self.violations.first().is_some()
+    }
+
+    /// Whether a report lists the call, so that it can be reviewed.
+    pub fn has_finding(&self) -> bool {
+        self.conclusion() != Conclusion::Compliant || self.warnings().next().is_some()
     }
 
     pub fn conclusion(&self) -> Conclusion {

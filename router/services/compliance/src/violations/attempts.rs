@@ -86,6 +86,17 @@ pub struct CallCounter {
     dropped_ms: Option<u64>,
 }
 
+impl std::fmt::Display for Excess {
+    /// The limit, with its source.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let place = self.state.map(|state| format!(" in {state}")).unwrap_or_default();
+        let campaign = if self.is_for_campaign { " for one campaign" } else { "" };
+        let rule = self.law.and_then(|position| LAW.attempt_rules().get(usize::from(position)));
+        let source = rule.map_or("a configured or imported limit", |rule| &rule.citation);
+        write!(f, "{} in {} hours{place}{campaign} ({source})", self.max, self.window_hours)
+    }
+}
+
 impl StoredLimit {
     /// A line for each rule: the most attempts, the hours, the state, the kind of call and the campaign, separated by `|`.
     /// A limit for an undeclared campaign applies to all.

@@ -14,13 +14,14 @@ use dnc_proof::facts::{Fact, RecordContext, RecordOutcome};
 use foldhash::HashMap;
 use jiff::civil::Date;
 
-use super::TOLERANCE_MS;
 use super::events::{EventContext, StopRequest};
 use super::facts::TextHash;
+use super::identity::RowIdentity;
 use crate::calls::RowKind;
 use crate::calls::details::{
-    CALL, EXEMPTIONS_UNDONE, FILE, FIRST_NOTE_AT, FROM_REJECTS, IMPORT_ID, IMPORT_WITHDRAWN, LOG_FINISHED, LOG_STARTED,
-    NOTES_READ, PROCESS, REPORTED_AT, REQUEST_DISMISSED, ROWS_DISMISSED, UNKNOWN_DISPOSITION, UNREAD_NOTES,
+    CALL, EXEMPTIONS_UNDONE, FILE, FILE_CHECKSUM, FIRST_NOTE_AT, FROM_REJECTS, IMPORT_ID, IMPORT_WITHDRAWN,
+    LOG_FINISHED, LOG_STARTED, MINUTE, NOTES_MARKED, NOTES_READ, PROCESS, REPORTED_AT, REQUEST_DISMISSED,
+    ROWS_DISMISSED, TIME_PRECISION, UNKNOWN_DISPOSITION, UNREAD_NOTES,
 };
 use crate::calls::direct::{DIRECT_ID, MARKER_SPAN_MS};
 
@@ -38,6 +39,8 @@ pub struct UnreadRow {
     pub line: u32,
     pub call_id: TextHash,
     pub checksum: u32,
+    /// See [`RowIdentity::origins`].
+    pub origins: [TextHash; 2],
     pub is_dismissed: bool,
     pub kind: RowKind,
     pub record: RecordId,
@@ -60,9 +63,12 @@ pub struct LogState {
     is_finished: bool,
     notes: u64,
     pub first_note_ms: u64,
+    /// See [`NOTES_MARKED`].
+    pub marks_notes: bool,
     /// The confirmation that the notes were read.
     pub review: Option<Correction>,
-    is_every_request_dismissed: bool,
+    /// The dismissal of all of its requests.
+    dismissal: Option<Correction>,
 }
 
 #[derive(Default)]
@@ -77,28 +83,52 @@ pub struct Corrections {
     /// The time of each process's latest confirmation of the direct calls.
     confirmations: BTreeMap<TextHash, u64>,
     /// The number and the second of each request that was misread. That holds in every import.
-    dismissed_requests: BTreeSet<(u64, u64)>,
+    dismissed_requests: BTreeMap<(u64, u64), Correction>,
     /// Each import's withdrawal, or else its latest dismissal.
     pub by_import: BTreeMap<RequestId, Correction>,
     pub files: BTreeMap<RequestId, String>,
     /// The rows that are stored among the changes: rejected ones, and skipped ones without a time. Fixed ones are `None`.
-    rows: Vec<Option<UnreadRow>>,
+    pub(super) rows: Vec<Option<UnreadRow>>,
     /// The rows from shortly before the period, which starts at `start_ms`. They matter only to attempt limits.
     earlier_rows: Vec<UnreadRow>,
     start_ms: u64,
     /// The rows beyond [`MAX_ROWS`]: one for each import and kind, with their count.
     excess: BTreeMap<(Option<RequestId>, RowKind), (UnreadRow, u64)>,
-    /// The indexes of the rows, by their number and by their time.
-    lookup: HashMap<u64, Vec<usize>>,
-    /// The number and time of each call that fixed a row of an import, or is part of it. It fixes no other.
+    /// The indexes of the rows that a call may fix.
+    lookup: HashMap<RowKey, Vec<usize>>,
+    /// The checksum and the import of each file that has such a row.
+    rejecting_files: BTreeSet<(TextHash, Option<RequestId>)>,
+    /// The number and time of each call that fixed a row of an import, or is part of it. It fixes no other by those.
     fixes: BTreeSet<(Option<RequestId>, u64, u64)>,
-    /// By its number, time and line, the checksum of the only row that a call fixes because of that line.
-    line_fixes: BTreeMap<(u64, u64, u32), u32>,
     /// The IDs of the exemption imports that were undone.
     pub undone_exemptions: BTreeSet<TextHash>,
 }
 
+/// A call that may be the correction of a rejected row.
+#[derive(Clone, Copy)]
+pub(super) struct FixingCall {
+    pub number: u64,
+    pub at_ms: u64,
+    pub identity: RowIdentity,
+    pub import: Option<RequestId>,
+    /// Whether it is from a reject file that does not name its import. Its line then counts with its number or its time.
+    pub is_from_older_rejects: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum RowKey {
+    Number(u64),
+    Time(u64),
+    /// An origin and a line in it.
+    Line(TextHash, u32),
+}
+
 impl UnreadRow {
+    fn identity(&self) -> RowIdentity {
+        let second = (self.times[0] == self.times[1]).then_some(self.times[0] / 1_000);
+        RowIdentity { origins: self.origins, line: self.line, call_id: self.call_id, second }
+    }
+
     /// The times that its copy in a reject file can be corrected to.
     fn times_of_fix(&self) -> [u64; 2] {
         let [first, last] = self.times;
@@ -107,7 +137,7 @@ impl UnreadRow {
 
     /// Whether it may be an outbound call that was not evaluated.
     pub fn may_be_call(&self) -> bool {
-        !self.is_dismissed && self.kind != RowKind::Inbound
+        !self.is_dismissed && matches!(self.kind, RowKind::Rejected | RowKind::Filtered)
     }
 }
 
@@ -130,12 +160,15 @@ impl Corrections {
 
     /// Whether the disposition of this call was dismissed.
     pub fn is_misread(&self, number: u64, at_ms: u64) -> bool {
-        self.dismissed_requests.contains(&(number, at_ms / 1_000 * 1_000))
+        self.dismissed_requests.contains_key(&(number, at_ms / 1_000 * 1_000))
     }
 
     pub fn is_request_dismissed(&self, number: u64, request: &StopRequest) -> bool {
-        self.is_misread(number, request.second_ms())
-            || request.import.and_then(|id| self.logs.get(&id)).is_some_and(|log| log.is_every_request_dismissed)
+        self.request_dismissal(number, request.second_ms(), request.import).is_some()
+    }
+
+    pub fn request_dismissal(&self, number: u64, second_ms: u64, import: Option<RequestId>) -> Option<&Correction> {
+        self.dismissed_requests.get(&(number, second_ms)).or_else(|| self.logs.get(&import?)?.dismissal.as_ref())
     }
 
     /// The imports that are running or were interrupted. The days of their remaining calls are not known.
@@ -181,8 +214,10 @@ impl Corrections {
             ROWS_DISMISSED if self.withdrawal(Some(import), 0).is_some() => {}
             ROWS_DISMISSED | IMPORT_WITHDRAWN => _ = self.by_import.insert(import, correction()),
             REQUEST_DISMISSED => match detail_ms(outcome, "requested_at") {
-                Some(requested_ms) => _ = self.dismissed_requests.insert((number, requested_ms / 1_000 * 1_000)),
-                None => self.logs.entry(import).or_default().is_every_request_dismissed = true,
+                Some(requested_ms) => {
+                    _ = self.dismissed_requests.insert((number, requested_ms / 1_000 * 1_000), correction())
+                }
+                None => self.logs.entry(import).or_default().dismissal = Some(correction()),
             },
             NOTES_READ => {
                 self.confirmations.extend((import == DIRECT_ID).then(|| (process(), at_ms)));
@@ -200,6 +235,7 @@ impl Corrections {
                 // A key that can only report calls must not be able to clear the notes.
                 if log.notes == 0 {
                     log.notes = outcome.detail(UNREAD_NOTES).parse().unwrap_or(0);
+                    log.marks_notes = !outcome.detail(NOTES_MARKED).is_empty();
                     log.first_note_ms = detail_ms(outcome, FIRST_NOTE_AT).unwrap_or(0);
                 }
             }
@@ -243,7 +279,10 @@ impl Corrections {
                 let [first, last] =
                     [&details.earliest, &details.latest].map(|time| time.parse().map_or(head.at_ms, convert::millis));
                 let (line, call_id, reported_ms) = (details.line(), TextHash::new(head.id), head.at_ms);
+                let first_import = Some(&*details.rejected_import).filter(|id| !id.is_empty());
+                let origins = [outcome.detail(FILE_CHECKSUM), first_import.unwrap_or(outcome.detail(IMPORT_ID))];
                 let row = UnreadRow {
+                    origins: origins.map(TextHash::new),
                     number,
                     times: [first, last],
                     line,
@@ -279,66 +318,77 @@ impl Corrections {
         // A dismissal covers the same row in other imports, but a withdrawal does not.
         let key = |row: &UnreadRow| (row.number, row.times, row.line, row.call_id, row.checksum);
         rows.sort_by_key(|row| (key(row), self.withdrawal(row.import, row.reported_ms).is_some(), !row.is_dismissed));
-        rows.dedup_by_key(|row| key(row));
         let mut spans = BTreeSet::new();
-        for (index, row) in rows.iter().enumerate() {
-            let keys = [
-                Some(row.number).filter(|number| *number > 0),
-                Some(row.times[0]).filter(|first| *first == row.times[1]),
-            ];
-            keys.into_iter().flatten().for_each(|key| self.lookup.entry(key).or_default().push(index));
-            spans.extend((keys != [None; 2]).then(|| row.times_of_fix().map(|ms| ms / DAY_MS)));
+        for copies in rows.chunk_by(|one, other| key(one) == key(other)) {
+            let (row, origins) = (copies[0], copies.iter().flat_map(|copy| copy.origins));
+            let lines = origins.filter(|origin| !origin.is_empty()).map(|origin| RowKey::Line(origin, row.line));
+            let number = (row.number > 0).then_some(RowKey::Number(row.number));
+            let time = (row.times[0] == row.times[1]).then_some(RowKey::Time(row.times[0]));
+            lines.chain(number).chain(time).for_each(|key| self.lookup.entry(key).or_default().push(self.rows.len()));
+            self.rejecting_files.extend(copies.iter().map(|copy| (copy.origins[0], copy.import)));
+            spans.insert(row.times_of_fix().map(|ms| ms / DAY_MS));
+            self.rows.push(Some(row));
         }
-        self.rows = rows.into_iter().map(Some).collect();
         spans.into_iter().flat_map(|[first, last]| first..=last).map(|day| dnc_clock::utc_date(day * DAY_MS)).collect()
     }
 
-    /// Removes the rows that a block's calls fix. Redials share a number and an ID, and the logs of two dialers share lines
-    /// and minutes, so neither pair is enough.
+    /// Removes the rows that a block's calls fix.
     pub fn add_calls(&mut self, block: &Block, outcomes: &[RecordOutcome]) {
-        let records = block.records();
+        let source = |outcome: &RecordOutcome| {
+            let (import, file) = (outcome.detail(IMPORT_ID).parse().ok(), TextHash::new(outcome.detail(FILE_CHECKSUM)));
+            let mut same_file = self.rejecting_files.range((file, None)..).take_while(|(other, _)| *other == file);
+            let is_read_again = !file.is_empty() && same_file.any(|(_, other)| *other != import);
+            (import, file, is_read_again || !outcome.detail(FROM_REJECTS).is_empty())
+        };
+        let (records, sources) = (block.records(), Vec::from_iter(outcomes.iter().map(source)));
         for head in records.heads() {
             for (number, index) in head.rows.map(|row| records.row(row)) {
-                let (outcome, candidates) = (&outcomes[index], [number, head.at_ms].map(|key| self.lookup.get(&key)));
-                if candidates == [None; 2] || outcome.event != CALL {
+                let (outcome, context) = (&outcomes[index], &records.contexts()[head.context]);
+                let (import, file, may_have_line) = sources[index];
+                if !may_have_line && !self.lookup.contains_key(&RowKey::Number(number)) {
                     continue;
                 }
-                let import = outcome.detail(IMPORT_ID).parse().ok();
-                let is_withdrawn = self.withdrawal(import, detail_ms(outcome, REPORTED_AT).unwrap_or(0)).is_some();
-                let line = EventContext::decode(&records.contexts()[head.context]).unwrap_or_default().call.line();
-                let mut is_fixed = |row: &mut UnreadRow| {
-                    // A call of the row's own import moves up to its line if the row is deleted.
-                    if import.is_some() && row.import == import {
-                        self.fixes.insert((import, number, head.at_ms));
-                        return false;
-                    }
-                    let id = TextHash::new(head.id);
-                    let (has_number, has_time, has_id) =
-                        (row.number == number, row.times == [head.at_ms; 2], !id.is_empty() && row.call_id == id);
-                    let file = row.import.and_then(|import| self.files.get(&import));
-                    let (is_same_log, [first, last]) = match outcome.detail(FROM_REJECTS) {
-                        "" => (
-                            file.is_some_and(|file| file == outcome.detail(FILE))
-                                && (has_id || (has_time && !head.at_ms.is_multiple_of(60_000))),
-                            row.times,
-                        ),
-                        _ => (has_number || has_time, row.times_of_fix()),
-                    };
-                    let mut is_same_line = || {
-                        is_same_log
-                            && line > 0
-                            && row.line == line
-                            && *self.line_fixes.entry((number, head.at_ms, line)).or_insert(row.checksum)
-                                == row.checksum
-                    };
-                    (first..last + 60_000 + TOLERANCE_MS).contains(&head.at_ms)
-                        && row.call_id.matches(id)
-                        && ((has_time && (has_number || has_id)) || is_same_line())
-                        && self.fixes.insert((row.import, number, head.at_ms))
-                };
-                for &index in candidates.into_iter().flatten().flatten().filter(|_| !is_withdrawn) {
-                    self.rows[index].take_if(&mut is_fixed);
+                let is_call = outcome.event == CALL || RowKind::from_event(&outcome.event) == Some(RowKind::NotDialed);
+                if !is_call || self.withdrawal(import, detail_ms(outcome, REPORTED_AT).unwrap_or(0)).is_some() {
+                    continue;
                 }
+                let details = EventContext::decode(context).unwrap_or_default().call;
+                let identity = RowIdentity {
+                    origins: [file, TextHash::new(&details.rejected_import)],
+                    line: details.line(),
+                    call_id: TextHash::new(head.id),
+                    second: (outcome.detail(TIME_PRECISION) != MINUTE).then_some(head.at_ms / 1_000),
+                };
+                let is_from_older_rejects =
+                    !outcome.detail(FROM_REJECTS).is_empty() && details.rejected_import.is_empty();
+                self.fix_rows(&FixingCall { number, at_ms: head.at_ms, identity, import, is_from_older_rejects });
+            }
+        }
+    }
+
+    pub(super) fn fix_rows(&mut self, call: &FixingCall) {
+        let FixingCall { number, at_ms, identity, import, is_from_older_rejects } = *call;
+        let lines = identity.origins.map(|origin| RowKey::Line(origin, identity.line));
+        for key in lines.into_iter().chain([RowKey::Number(number), RowKey::Time(at_ms)]) {
+            for &index in self.lookup.get(&key).into_iter().flatten() {
+                self.rows[index].take_if(|row| {
+                    let [first, last] = row.times_of_fix();
+                    let is_same = match key {
+                        // Only these days are read in every period.
+                        _ if !(first / DAY_MS..=last / DAY_MS).contains(&(at_ms / DAY_MS)) => false,
+                        RowKey::Line(..) => return identity.line > 0,
+                        // A call of the row's own import is another row, although a later log has it too.
+                        _ if import.is_some() && row.import == import => {
+                            self.fixes.insert((import, number, at_ms));
+                            false
+                        }
+                        _ if is_from_older_rejects && row.line == identity.line => {
+                            row.call_id.matches(identity.call_id)
+                        }
+                        _ => row.number == number && row.identity().has_same_id_and_time(identity),
+                    };
+                    is_same && self.fixes.insert((row.import, number, at_ms))
+                });
             }
         }
     }

@@ -8,6 +8,7 @@ use foldhash::HashMap;
 
 use super::addresses::CheckAddresses;
 use super::events::{CallEvent, EventContext, StoredCallRef};
+use super::explanation::Explanation;
 use super::facts::{ScopeHash, StatedFacts, TextHash};
 use super::profiles::ProfileSet;
 use super::stored::StoredCall;
@@ -23,11 +24,23 @@ pub struct Dictionary {
     call_indexes: HashMap<StoredCall, usize>,
     /// Whether each disposition asks not to be called.
     dispositions: HashMap<String, bool>,
+    explanations: HashMap<TextHash, Explanation>,
     pub agents: NameTable,
     pub addresses: CheckAddresses,
     pub campaigns: NameTable,
     /// The names of the call logs.
     pub files: BTreeMap<RequestId, String>,
+}
+
+/// What events take from the context of a call or a check.
+#[derive(Clone, Copy)]
+pub(super) struct ContextFacts {
+    pub stated: StatedFacts,
+    pub agent: TextHash,
+    pub line: u32,
+    /// Whether its disposition asks not to be called.
+    pub asks_to_stop: bool,
+    pub is_before_dialing: bool,
 }
 
 #[derive(Default)]
@@ -69,6 +82,18 @@ impl Dictionary {
         self.call_indexes.get(&stored).copied().map_or_else(|| StoredCallRef::Own(stored.into()), StoredCallRef::Shared)
     }
 
+    pub(super) fn add_explanation(&mut self, explanation: Explanation) -> TextHash {
+        let key = TextHash::new(&format!("{explanation:?}"));
+        if self.explanations.len() < MAX_SHARED {
+            self.explanations.entry(key).or_insert(explanation);
+        }
+        key
+    }
+
+    pub(super) fn explanation(&self, key: TextHash) -> Explanation {
+        self.explanations.get(&key).cloned().unwrap_or_default()
+    }
+
     fn is_stop_disposition(&mut self, text: String) -> bool {
         if self.dispositions.len() >= MAX_SHARED {
             self.dispositions.clear();
@@ -77,8 +102,7 @@ impl Dictionary {
             && *self.dispositions.entry(text).or_insert_with_key(|text| dnc_files::is_stop_disposition(text))
     }
 
-    /// Returns the stated facts, the agent, the line, and whether the disposition asks not to be called.
-    pub(super) fn add_context(&mut self, text: &str) -> (StatedFacts, TextHash, u32, bool) {
+    pub(super) fn add_context(&mut self, text: &str) -> ContextFacts {
         let EventContext { brand, campaign, call } = EventContext::decode(text).unwrap_or_default();
         let (names, agent, line) = (ScopeHash::new(&brand, &campaign), TextHash::new(&call.agent), call.line());
         let live = if call.prerecorded == "false" { ProfileSet::LIVE } else { ProfileSet::ANY };
@@ -87,11 +111,12 @@ impl Dictionary {
         self.agents.insert(agent, call.agent);
         self.campaigns.insert(names.campaign(), campaign);
         let is_other = [&call.technology, &call.purpose, &call.channel].map(|value| value == OTHER);
-        (
-            StatedFacts { names, profile, is_other, states: TextHash::new(&call.state) },
+        ContextFacts {
+            stated: StatedFacts { names, profile, is_other, states: TextHash::new(&call.state) },
             agent,
             line,
-            self.is_stop_disposition(call.disposition),
-        )
+            asks_to_stop: self.is_stop_disposition(call.disposition),
+            is_before_dialing: !call.before_dialing.is_empty(),
+        }
     }
 }

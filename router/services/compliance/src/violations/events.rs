@@ -1,12 +1,14 @@
 //! Reduces audit records to events: the fields needed to evaluate calls, in a compact form that sorts by phone number.
 
 use std::cmp::Ordering;
+use std::ops::RangeInclusive;
 
 use dnc_audit::archive::name::{BlockName, RecordId};
 use dnc_audit::convert::{self, detail_ms};
 use dnc_clock::HOUR_MS;
 use dnc_core::base::ids::RequestId;
 use dnc_core::catalog::Catalog;
+use dnc_core::optouts::exemption::Basis;
 use dnc_core::optouts::reassigned::{AnswerKind, ReassignedAnswer};
 use dnc_core::optouts::suppression::{PREVIOUS_IMPORT_FIELD, request_effective_ms};
 use dnc_core::registry::RegistryKind;
@@ -17,10 +19,12 @@ use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
 use super::corrections::Corrections;
-use super::dictionary::Dictionary;
+use super::dictionary::{ContextFacts, Dictionary};
+use super::explanation::Explanation;
 use super::facts::{ScopeHash, StatedFacts, TextHash};
+use super::review::Review;
 use super::stored::{ListDay, StoredCall, StoredCheck};
-use crate::calls::details::{CALL, FILE, IMPORT_ID, REPORTED_AT, STOP_DISPOSITION, WRONG_NUMBER};
+use crate::calls::details::{CALL, FILE, IMPORT_ID, REPORTED_AT, REVIEWED, STOP_DISPOSITION, WRONG_NUMBER};
 use crate::calls::latest_start_ms;
 
 /// The call ID prefix of the checks from a lead file scrub.
@@ -53,6 +57,20 @@ pub enum EventKind {
     /// A lead file that was scrubbed had the number marked as do-not-call.
     LeadMark,
     Answer(Box<AnswerEvent>),
+    Exemption(Box<ExemptionEvent>),
+    Review(Box<Review>),
+}
+
+/// An exemption that may have been imported after a call that it is dated before.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ExemptionEvent {
+    pub id: TextHash,
+    pub brand: TextHash,
+    pub overrides_listing: bool,
+    pub is_consent: bool,
+    pub since_ms: u64,
+    pub entered_ms: u64,
+    pub until_ms: u64,
 }
 
 /// An answer about the number's reassignment, and when it was entered.
@@ -162,6 +180,8 @@ pub struct EventReader {
     pub dictionary: Dictionary,
     /// The longest window of an attempt limit, among the calls read so far.
     pub attempt_window_days: u16,
+    /// The times of the calls that are evaluated.
+    times: RangeInclusive<u64>,
 }
 
 /// The part of a context that events need. Calls seldom share a context, so reading the rest would dominate a report.
@@ -184,6 +204,9 @@ pub struct CallDetails {
     pub agent: String,
     pub disposition: String,
     line: String,
+    pub rejected_import: String,
+    pub has_note: String,
+    pub before_dialing: String,
     /// The checksum and the times of an unread row.
     pub checksum: String,
     pub earliest: String,
@@ -237,12 +260,13 @@ impl CallDetails {
 }
 
 impl EventReader {
-    pub fn new(catalog: &Catalog) -> EventReader {
+    pub fn new(catalog: &Catalog, times: RangeInclusive<u64>) -> EventReader {
         let federal = catalog.registries.values().filter(|registry| registry.kind == RegistryKind::Federal);
         EventReader {
             federal: federal.map(|registry| registry.name.clone()).collect(),
             dictionary: Dictionary::default(),
             attempt_window_days: 0,
+            times,
         }
     }
 
@@ -270,12 +294,21 @@ impl EventReader {
                     continue;
                 }
                 if name.partition.kind == RecordKind::Changes {
-                    if let Some(kind) = EventKind::from_change(TextHash::new(head.id), head.at_ms, outcome) {
+                    let id = TextHash::new(head.id);
+                    let kind = match outcome.event.as_str() {
+                        convert::EXEMPTION_GRANTED => self.late_exemption(id, head.at_ms, outcome),
+                        REVIEWED if number > 0 => {
+                            Review::from_record(record, head.at_ms, outcome).map(|it| EventKind::Review(it.into()))
+                        }
+                        _ => EventKind::from_change(id, head.at_ms, outcome),
+                    };
+                    if let Some(kind) = kind {
                         on_event(ReportEvent { number, at_ms: 0, record, kind })?;
                     }
                     continue;
                 }
-                let (mut facts, agent, line, asks_to_stop) = *contexts[head.context]
+                let ContextFacts { stated: mut facts, agent, line, asks_to_stop, is_before_dialing } = *contexts
+                    [head.context]
                     .get_or_insert_with(|| self.dictionary.add_context(&records.contexts()[head.context]));
                 let kind = if name.partition.kind == RecordKind::Checks && is_lead_mark(head.id) {
                     EventKind::LeadMark
@@ -286,10 +319,12 @@ impl EventReader {
                         stored
                     });
                     let call_id = TextHash::new(if head.id.starts_with(SCRUB_ID_PREFIX) { "" } else { head.id });
-                    EventKind::Check(CheckEvent { call_id, facts, stored })
+                    EventKind::Check(CheckEvent { call_id, facts, stored: StoredCheck { is_before_dialing, ..stored } })
                 } else {
                     let read = || {
-                        let stored = StoredCall::from_outcome(outcome, self.federal_list(outcome));
+                        let explanation = self.dictionary.add_explanation(Explanation::new(outcome));
+                        let stored =
+                            StoredCall { explanation, ..StoredCall::from_outcome(outcome, self.federal_list(outcome)) };
                         let days = stored.attempt_limits.iter().map(|limit| limit.window_hours.div_ceil(24) as u16);
                         self.attempt_window_days = days.fold(self.attempt_window_days, u16::max);
                         let legacy_profile = stored.has_profile.then_some(stored.defaults);
@@ -352,6 +387,23 @@ impl EventReader {
                 self.read(block, &Vec::from_iter(outcomes.iter().map(select)), |number, _| wanted(number), keep);
         }
         events
+    }
+
+    fn late_exemption(&self, id: TextHash, entered_ms: u64, outcome: &RecordOutcome) -> Option<EventKind> {
+        if entered_ms < *self.times.start() {
+            return None;
+        }
+        let since_ms = outcome.detail("since").parse().ok().map(convert::midnight_ms);
+        let is_basis = |basis: Basis| outcome.detail("ground") == basis.as_str();
+        Some(EventKind::Exemption(Box::new(ExemptionEvent {
+            id,
+            since_ms: since_ms.filter(|ms| ms <= self.times.end())?,
+            brand: ScopeHash::new(outcome.detail("limited_to_brand"), "").0[0],
+            overrides_listing: !is_basis(Basis::ExpressConsent) && outcome.detail("limited_to_purpose").is_empty(),
+            is_consent: is_basis(Basis::ExpressConsent) || is_basis(Basis::WrittenConsent),
+            entered_ms,
+            until_ms: detail_ms(outcome, "expires_at").unwrap_or(u64::MAX),
+        })))
     }
 
     fn federal_list(&self, outcome: &RecordOutcome) -> Option<ListDay> {
@@ -425,6 +477,9 @@ impl EventKind {
             convert::REASSIGNED_ANSWER => Self::Answer(
                 AnswerEvent(entered_ms, super::reassigned::parse_answer(|name| outcome.detail(name))?).into(),
             ),
+            convert::EXEMPTION_ENDED if !outcome.detail(convert::UNDONE).is_empty() => {
+                Self::Removal(RemovalEvent { id, at_ms: entered_ms, is_undo: true })
+            }
             convert::REFUSAL_UNDONE => Self::Removal(RemovalEvent { id, at_ms: 0, is_undo: true }),
             _ => return None,
         })
@@ -434,6 +489,11 @@ impl EventKind {
 /// Whether a check only records that a lead file marked its number as do-not-call. It does not count as a scrub.
 pub fn is_lead_mark(call_id: &str) -> bool {
     call_id.ends_with(dnc_files::MARKED_ID_SUFFIX) && call_id.starts_with(SCRUB_ID_PREFIX)
+}
+
+/// The ID of the scrub that a check with this call ID is part of.
+pub fn scrub_id(call_id: &str) -> Option<&str> {
+    Some(call_id.strip_prefix(SCRUB_ID_PREFIX)?.strip_prefix('-')?.trim_end_matches(dnc_files::MARKED_ID_SUFFIX))
 }
 
 /// Whether an entry blocks a number until the consumer's reply is reviewed. A webhook adds no other in the company's name.

@@ -59,6 +59,10 @@ impl TextHash {
         Self(if text.is_empty() { 0 } else { xxh3_64(text.as_bytes()).max(1) })
     }
 
+    pub fn value(self) -> u64 {
+        self.0
+    }
+
     pub fn is_empty(self) -> bool {
         self.0 == 0
     }

@@ -17,11 +17,10 @@ use super::facts::TextHash;
 use super::number_records::{CheckGap, NumberRecords};
 use super::readings::{CallReport, call_id};
 use super::stored::{CheckResult, StoredCall};
-use super::time_shift::{CallPairs, MAX_SHIFT_MS};
 use super::withdrawn::WithdrawnReports;
-use super::{AssessedCall, MAX_SPREAD_MS, OpenRequest, ReportItem};
+use super::{AssessedCall, MAX_SHIFT_MS, MAX_SPREAD_MS, OpenRequest, ReportItem};
 use crate::calls::hints::mentions;
-use crate::calls::may_be_same_time;
+use crate::calls::{latest_start_ms, may_be_same_time};
 
 /// Two reports of a call differ by less than this if only one of them has milliseconds.
 const SAME_CALL_MS: u64 = 1_000;
@@ -44,6 +43,8 @@ pub struct Matcher<'a> {
     dismissed_requests: Vec<StopRequest>,
     dismissed_wrong_numbers: Vec<WrongNumberEvent>,
     last_call_ms: u64,
+    /// The time of the last current call that was evaluated.
+    last_closed_ms: u64,
     open: VecDeque<OpenCall>,
     withdrawn: WithdrawnReports,
     attempts: CallCounter,
@@ -69,6 +70,7 @@ impl<'a> Matcher<'a> {
             dismissed_requests: Vec::new(),
             dismissed_wrong_numbers: Vec::new(),
             last_call_ms: 0,
+            last_closed_ms: 0,
             open: VecDeque::new(),
             withdrawn: WithdrawnReports::default(),
             deferred: Vec::new(),
@@ -105,24 +107,19 @@ impl<'a> Matcher<'a> {
         let is_withdrawn = |call: &mut WrongNumberEvent| corrections.withdrawal(call.import, 0).is_some();
         let wrong_numbers = Vec::from_iter(self.records.wrong_numbers.extract_if(.., is_withdrawn));
         let requests = std::mem::take(&mut self.withdrawn_requests);
-        let times_ms = requests.iter().map(|request| request.at_ms).chain(wrong_numbers.iter().map(|call| call.at_ms));
-        let pairs = CallPairs::new(&self.withdrawn, dictionary, current, &Vec::from_iter(times_ms));
-
-        let is_current = |import, reported_ms| corrections.withdrawal(import, reported_ms).is_none();
-        let others = self.records.wrong_numbers.iter().chain(&self.dismissed_wrong_numbers);
-        let current_ms = Vec::from_iter(others.filter(|call| is_current(call.import, 0)).map(|call| call.at_ms));
-        let wrong_numbers = Vec::from_iter(
-            wrong_numbers.into_iter().map(|call| (call, pairs.shift_ms(call.import, call.at_ms, &current_ms))),
-        );
-        let others = self.records.stop_requests.iter().chain(&self.dismissed_requests);
-        let current_ms =
-            Vec::from_iter(others.filter(|stop| is_current(stop.import, stop.reported_ms)).map(|stop| stop.at_ms));
-        let requests = Vec::from_iter(
-            requests.into_iter().map(|stop| (stop, pairs.shift_ms(stop.import, stop.at_ms, &current_ms))),
-        );
-
-        wrong_numbers.into_iter().for_each(|(call, shift_ms)| self.move_wrong_number(call, shift_ms));
-        requests.into_iter().for_each(|(request, shift_ms)| self.move_request(request, shift_ms));
+        let end_ms = |call: CallReport<'_>| latest_start_ms(call.at_ms, call.stored.lacks_seconds);
+        let corrected = Vec::from_iter(current.flat_map(|new| {
+            self.withdrawn.same_call(dictionary, new).map(move |old| (old.stored.import, end_ms(old), end_ms(new)))
+        }));
+        // `None` if no current log has the call whose disposition is at `at_ms`.
+        let shift_ms = |import, at_ms: u64| {
+            let own = corrected
+                .iter()
+                .filter(|(of, old_ms, _)| *of == import && old_ms.abs_diff(at_ms) <= StopRequest::MARGIN_MS);
+            own.map(|(_, old_ms, new_ms)| new_ms.cast_signed() - old_ms.cast_signed()).min()
+        };
+        wrong_numbers.into_iter().for_each(|call| self.move_wrong_number(call, shift_ms(call.import, call.at_ms)));
+        requests.into_iter().for_each(|request| self.move_request(request, shift_ms(request.import, request.at_ms)));
         events.into_iter().for_each(|event| self.apply(event));
     }
 
@@ -190,6 +187,8 @@ impl<'a> Matcher<'a> {
             EventKind::Removal(removal) => records.removals.push(removal),
             EventKind::WithdrawnCall(at_ms, call) => self.withdrawn.insert(at_ms, record, *call),
             EventKind::Answer(answer) => records.answers.push((answer.0, answer.1)),
+            EventKind::Exemption(exemption) => records.exemptions.push((record, *exemption)),
+            EventKind::Review(review) => records.reviews.push(*review),
             EventKind::Call(call) => self.add_report(at_ms, record, call),
             EventKind::Check(event) => {
                 records.checks.drain(..records.checks.len().saturating_sub(MAX_RECENT - 1));
@@ -226,6 +225,9 @@ impl<'a> Matcher<'a> {
         self.records.stop_requests.clear();
         self.records.checks.clear();
         self.records.answers.clear();
+        self.records.exemptions.clear();
+        self.records.reviews.clear();
+        self.last_closed_ms = 0;
         self.records.lead_marks.clear();
     }
 
@@ -289,6 +291,7 @@ impl<'a> Matcher<'a> {
             let is_same = (*old_ms, old.facts.names, inputs(results)) == (at_ms, new.facts.names, inputs(stored));
             (is_same && results.has_verdict()).then(|| StoredCall {
                 import: stored.import,
+                file: stored.file,
                 missing: stored.missing,
                 hints: stored.hints.clone(),
                 columns: stored.columns,
@@ -358,6 +361,11 @@ impl<'a> Matcher<'a> {
         while self.open.front().is_some_and(|call| call.reports[0].0 < before_ms || self.open.len() >= MAX_RECENT)
             && let Some(mut call) = self.open.pop_front()
         {
+            let (at_ms, is_current) = (call.reports[0].0, call.withdrawal.is_none());
+            let next = self.open.iter().find(|next| next.withdrawal == call.withdrawal);
+            self.records.has_nearby_call = next.is_some_and(|next| next.reports[0].0 <= at_ms + 60_000)
+                || (is_current && at_ms < self.last_closed_ms + 60_000);
+            self.last_closed_ms = if is_current { at_ms } else { self.last_closed_ms };
             call.reports.sort_unstable_by_key(|(_, record, event)| (event.reported_ms, *record));
             let mut assessed = self.evaluate(&call);
             match &mut assessed {
@@ -372,6 +380,9 @@ impl<'a> Matcher<'a> {
                             .matching(self.dictionary, main)
                             .for_each(|old| counted.doubt_omitted_facts(main, old));
                         self.attempts.add_call(counted, main.stored, &self.records, &mut assessed.result);
+                    }
+                    if is_current {
+                        self.records.add_review(assessed);
                     }
                 }
                 Some(ReportItem::Skipped(row)) if row.may_be_call() => self.attempts.add_row(row.times),
@@ -423,6 +434,7 @@ impl<'a> Matcher<'a> {
                 line: row.event.line,
                 call_id: TextHash::new(&row.event.call_id),
                 checksum: 0,
+                origins: Default::default(),
                 kind: row.stored.skipped?,
                 is_dismissed: is_dismissed(&row),
                 record: row.record,
@@ -430,15 +442,21 @@ impl<'a> Matcher<'a> {
                 reported_ms: row.event.reported_ms,
             }));
         };
+        let result = match call.withdrawal {
+            Some(_) => self.records.assess(&reports),
+            None => self.withdrawn.assess(&self.records, self.dictionary, &reports),
+        };
+        let has_own_address = result.facts.stated.states.matches(main.stored.states);
         let assessed = AssessedCall {
+            explanation: if has_own_address { main.stored.explanation } else { TextHash::default() },
+            requests_hash: 0,
+            proposal: None,
+            review: None,
             at_ms: main.at_ms,
             record: main.record,
             number: self.records.number,
             call_id: call_id(&reports).into(),
-            result: match call.withdrawal {
-                Some(_) => self.records.assess(&reports),
-                None => self.withdrawn.assess(&self.records, self.dictionary, &reports),
-            },
+            result,
             agent: reports.iter().map(|report| report.event.agent).find(|agent| !agent.is_empty()).unwrap_or_default(),
             other_reports: reports.iter().map(|report| report.record).filter(|record| *record != main.record).collect(),
             results_from: main.stored.results_from,

@@ -12,7 +12,9 @@ mod codes;
 pub mod corrections;
 pub mod dictionary;
 pub mod events;
+mod explanation;
 pub mod facts;
+mod identity;
 pub mod matcher;
 pub mod number_records;
 mod policy;
@@ -20,10 +22,10 @@ pub mod profiles;
 pub mod readings;
 pub mod reassigned;
 mod recorded;
+pub mod review;
 pub mod stored;
 #[cfg(test)]
 mod tests;
-mod time_shift;
 mod withdrawn;
 
 use std::ops::RangeInclusive;
@@ -41,6 +43,7 @@ pub use self::codes::{UndeterminedCause, ViolationKind};
 use self::corrections::UnreadRow;
 use self::dictionary::Dictionary;
 use self::facts::TextHash;
+use self::review::{CallReview, Proposal};
 
 /// How long a check can count: 16 CFR 310.4(b)(3)(iv).
 pub const CHECK_VALIDITY_DAYS: u16 = 31;
@@ -49,6 +52,8 @@ pub const CHECK_VALIDITY_MS: u64 = CHECK_VALIDITY_DAYS as u64 * DAY_MS;
 pub const MAX_DELAY_MS: u64 = 14 * DAY_MS;
 /// An opt-out that is undone, and entered again within this time, counts from its first entry.
 pub const MAX_REDO_MS: u64 = DAY_MS;
+/// How far the real time of a call can be from the one in a log with the wrong time zone.
+const MAX_SHIFT_MS: u64 = crate::calls::MAX_ZONE_SHIFT.as_millis() as u64;
 /// A check up to this long after a call still counts as before it, because dialers log whole seconds and use their own
 /// clocks.
 const TOLERANCE_MS: u64 = 2_000;
@@ -117,6 +122,12 @@ pub struct AssessedCall {
     pub results_from: Option<RecordId>,
     /// A bit for each required field that the call lacks.
     pub missing: u16,
+    /// The key of its texts in the [`Dictionary`]. Empty if they are for another address than the one that counts.
+    pub explanation: TextHash,
+    /// This and the following are set only if the call has a finding.
+    pub requests_hash: u64,
+    pub proposal: Option<Proposal>,
+    pub review: Option<Box<CallReview>>,
 }
 
 impl ReportItem {
@@ -161,7 +172,16 @@ impl AssessedCall {
         let amended_at = amended_ms.map(|ms| timestamp_at(ms).to_string()).unwrap_or_default();
         let amendment_record =
             amendment.filter(|id| *id != events::UNLOGGED).map(|id| id.to_string()).unwrap_or_default();
+        let explanation = dictionary.explanation(self.explanation);
+        let review =
+            |latest: &CallReview| v1::FindingReview { reopened: latest.is_reopened, ..latest.review.to_proto() };
         v1::Violation {
+            finding_id: self.finding_id().to_string(),
+            review: self.review.as_deref().map(review),
+            proposal: self.proposal.map(Proposal::as_str).unwrap_or_default().into(),
+            proposal_record: self.proposal.map(|proposal| proposal.record().to_string()).unwrap_or_default(),
+            local_time: explanation.local_time(&self, &dictionary.addresses),
+            rule: explanation.rule(&self),
             kind: kind.into(),
             kinds: result.violations.codes(),
             phone_number: format!("+{}", self.number),

@@ -6,11 +6,11 @@ use dnc_audit::archive::name::RecordId;
 
 use super::addresses::CheckAddresses;
 use super::checks::Check;
-use super::events::{OptOutEvent, RemovalEvent, StopRequest, WrongNumberEvent};
+use super::events::{ExemptionEvent, OptOutEvent, RemovalEvent, StopRequest, WrongNumberEvent};
 use super::facts::{ScopeHash, TextHash};
 use super::readings::CallReport;
-use super::time_shift::MAX_SHIFT_MS;
-use super::{CHECK_VALIDITY_MS, MAX_DELAY_MS, MAX_REDO_MS, OpenRequest, UndeterminedCause};
+use super::review::Review;
+use super::{CHECK_VALIDITY_MS, MAX_DELAY_MS, MAX_REDO_MS, MAX_SHIFT_MS, OpenRequest, UndeterminedCause};
 use crate::calls::latest_start_ms;
 
 /// A period whose checks may be missing from the log.
@@ -32,6 +32,11 @@ pub struct NumberRecords {
     pub wrong_numbers: Vec<WrongNumberEvent>,
     pub answers: Vec<(u64, dnc_core::optouts::reassigned::ReassignedAnswer)>,
     pub checks: VecDeque<Check>,
+    /// Only those that were entered from the start of the period on.
+    pub exemptions: Vec<(RecordId, ExemptionEvent)>,
+    pub reviews: Vec<Review>,
+    /// Whether another call is so near the one that is being evaluated that both could have the same check.
+    pub has_nearby_call: bool,
     /// When a lead file had the number marked as do-not-call, oldest first.
     pub lead_marks: VecDeque<(u64, RecordId)>,
     /// This and the following are the same for every number.

@@ -8,6 +8,7 @@ use super::assessment::{Assessment, FederalAge, OptOutStatus};
 use super::checks::{Check, CheckWindow, Link};
 use super::events::{CallEvent, OptOutEvent, StopRequest};
 use super::facts::{CallFacts, FACTS, FactSource, ScopeHash, StatedFacts, TextHash};
+use super::identity::RowIdentity;
 use super::number_records::NumberRecords;
 use super::policy::PolicyInputs;
 use super::profiles::ProfileSet;
@@ -38,6 +39,15 @@ struct Reading<'a> {
 }
 
 impl CallReport<'_> {
+    pub(super) fn identity(self) -> RowIdentity {
+        RowIdentity {
+            origins: [self.stored.file, TextHash::default()],
+            line: self.event.line,
+            call_id: TextHash::new(&self.event.call_id),
+            second: (!self.stored.lacks_seconds).then_some(self.at_ms / 1_000),
+        }
+    }
+
     fn time_cause(self) -> UndeterminedCause {
         if self.stored.lacks_seconds { UndeterminedCause::SameMinute } else { UndeterminedCause::SameSecond }
     }
@@ -109,17 +119,30 @@ impl NumberRecords {
 
     /// The times at which a call may have started, as far as the log can tell them apart.
     fn moments(&self, call: CallReport<'_>) -> SmallVec<[u64; 2]> {
-        let (lacks_seconds, mut moments) = (call.stored.lacks_seconds, smallvec::smallvec![call.at_ms]);
+        let lacks_seconds = call.stored.lacks_seconds;
         let end_ms = latest_start_ms(call.at_ms, lacks_seconds);
+        let start_ms = lacks_seconds.then(|| self.allowed_ms(call, end_ms)).flatten().unwrap_or(call.at_ms);
+        let mut moments = smallvec::smallvec![start_ms];
         let changes = self
             .opt_outs
             .iter()
             .flat_map(|(_, opt_out)| [opt_out.requested_ms[1], opt_out.from_ms, self.end_ms(opt_out)]);
         let checks =
             self.checks.iter().rev().map(|check| check.at_ms).take_while(|at_ms| lacks_seconds && *at_ms > call.at_ms);
-        let within = changes.chain(checks).filter(|at_ms| call.at_ms < *at_ms && *at_ms <= end_ms);
+        let within = changes.chain(checks).filter(|at_ms| start_ms < *at_ms && *at_ms <= end_ms);
         SmallVec::extend(&mut moments, within.take(MAX_STEPS).chain(lacks_seconds.then_some(end_ms)));
         moments
+    }
+
+    /// When the gate allowed a call within its minute. The dialer waited for that, so the call is not earlier.
+    fn allowed_ms(&self, call: CallReport<'_>, end_ms: u64) -> Option<u64> {
+        let id = TextHash::new(&call.event.call_id);
+        let within = self.checks.iter().rev().take_while(|check| check.at_ms >= call.at_ms);
+        let first = within.filter(|check| check.at_ms <= end_ms && check.event.call_id.matches(id)).last()?;
+        // Redials can share an ID.
+        (first.event.stored.is_before_dialing && !self.has_nearby_call)
+            .then_some(first.at_ms)
+            .filter(|_| matches!(first.event.stored.result, CheckResult::Clear(_)))
     }
 }
 
@@ -177,7 +200,8 @@ impl Reading<'_> {
             let start = Assessment { is_by_check: by_check.is_some(), ..start };
             let cases = by_check.unwrap_or_else(|| cases_for(&self.base.stored.cases, names).collect());
             let cases = cases.iter().map(|case| {
-                let mut result = Assessment { verdict: self.verdict(case, source), ..start };
+                let is_covered_by_scrub = checked.as_ref().is_some_and(|call| call.covers_new_listing(case));
+                let mut result = Assessment { verdict: self.verdict(case, source), is_covered_by_scrub, ..start };
                 self.apply_lists(&mut result, case, scrub, own.is_some());
                 self.apply_opt_outs(&mut result, case, names);
                 let (refusal, amendment) = self.strictest(&self.records.refusals, names);
@@ -290,6 +314,7 @@ impl Reading<'_> {
             StoredVerdict::Undetermined(cause) => result.doubts.insert(cause),
             StoredVerdict::Listed(_)
                 if verdict.reasons().all(crate::calls::verdict::is_opt_out) && verdict.is_opted_out() => {}
+            StoredVerdict::Listed(_) if result.is_covered_by_scrub => {}
             StoredVerdict::Listed(_) => result.violations.insert(ViolationKind::Listed),
             // The legal limit applies whatever maximum age the registry has.
             _ if verdict.is_stale() || result.federal_age.is_too_old() => {

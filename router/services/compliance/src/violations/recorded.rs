@@ -1,11 +1,16 @@
-//! Evaluates a call by its recorded check, if the lists or settings of its time are gone.
+//! Evaluates a call by its recorded check, if the lists or settings of its time are gone, or the federal list has changed
+//! since.
 
+use dnc_audit::convert::comma_list;
+use dnc_core::number::PhoneNumber;
+use dnc_core::policy::{Compliance, StateSet};
 use dnc_core::shard::attempts::DIAL_TIME_MS;
 use smallvec::SmallVec;
 
 use super::UndeterminedCause::{BeforeHistory, ListDeleted};
+use super::assessment::FederalAge;
 use super::checks::{Check, CheckWindow};
-use super::facts::{CallFacts, ScopeHash};
+use super::facts::{CallFacts, ScopeHash, TextHash};
 use super::number_records::NumberRecords;
 use super::stored::{Case, CheckResult, StoredCall, StoredVerdict, cases_for};
 
@@ -37,13 +42,37 @@ impl CheckedCall<'_> {
         Some(cases).filter(|cases| !cases.is_empty())
     }
 
+    /// Whether the number only joined the federal list after this check, whose list may still be used: 16 CFR
+    /// 310.4(b)(3)(iv). A LISTED case has no result for state rules, so the check must have been for the same states.
+    pub fn covers_new_listing(&self, case: &Case) -> bool {
+        let (at_ms, checked) = (self.window.at_ms, self.check.event.stored);
+        let has_same_states = || {
+            let area = PhoneNumber::from_u64(self.records.number).map(|number| StateSet::for_area(number.area()));
+            let states = Some(self.check.event.facts.states).filter(|states| !states.is_empty());
+            let area_states = || TextHash::new(&comma_list(area.unwrap_or_default().iter()));
+            !self.stored.has_address || self.stored.states == states.unwrap_or_else(area_states)
+        };
+        matches!(case.verdict, StoredVerdict::Listed(_))
+            && case.verdict.is_on_federal_list_only()
+            && matches!(checked.result, CheckResult::Clear(Some(expiry_ms)) if at_ms < expiry_ms)
+            && checked.federal_list.is_some_and(|list| !FederalAge::Days(list.age_days(at_ms)).is_too_old())
+            && checked.federal_list <= case.federal_list
+            && checked.state_rules <= Some(Compliance::Compliant)
+            && !self.was_listed()
+            && has_same_states()
+    }
+
+    /// Whether this check, or a later one before the call, found the number on a list.
+    fn was_listed(&self) -> bool {
+        let since = self.window.checks.iter().rev().take_while(|later| later.at_ms >= self.check.at_ms);
+        since
+            .filter(|later| later.at_ms <= self.window.at_ms.max(self.check.at_ms))
+            .any(|later| later.event.stored.overrides_listing || later.event.stored.result == CheckResult::Listed)
+    }
+
     /// The check says whether the number was on the deleted lists. Everything else is as it was at the time of the call.
     fn with_checked_lists(&self, names: ScopeHash) -> Option<SmallVec<[Case; 1]>> {
-        let since = self.window.checks.iter().rev().take_while(|later| later.at_ms >= self.check.at_ms);
-        let was_listed = since
-            .filter(|later| later.at_ms <= self.window.at_ms.max(self.check.at_ms))
-            .any(|later| later.event.stored.overrides_listing || later.event.stored.result == CheckResult::Listed);
-        let cases = cases_for(&self.stored.assumed[usize::from(was_listed)], names);
+        let cases = cases_for(&self.stored.assumed[usize::from(self.was_listed())], names);
         let fits = |case: Case| case.verdict == StoredVerdict::Clear && case.lists == self.check.event.stored.lists;
         cases.clone().all(fits).then(|| cases.collect())
     }

@@ -83,6 +83,10 @@ pub struct StoredCall {
     /// A bit for each of the [`REQUIRED_FIELDS`] that the call lacks.
     pub missing: u16,
     pub import: Option<RequestId>,
+    /// See [`FILE_CHECKSUM`].
+    pub file: TextHash,
+    /// See [`super::AssessedCall::explanation`].
+    pub explanation: TextHash,
     /// The withdrawn report that these results are from, if the lists of the call's time were gone when it was replaced.
     pub results_from: Option<RecordId>,
     /// Set for a skipped row of a call log.
@@ -151,6 +155,8 @@ pub struct StoredCheck {
     pub lists: TextHash,
     /// Whether its verdict was CLEAR, and no policy had a finding.
     pub is_faultless: bool,
+    /// See [`convert::BEFORE_DIALING`].
+    pub is_before_dialing: bool,
     /// Whether an exemption overrode a listing.
     pub overrides_listing: bool,
     /// Whether that is so, or the number had a consent.
@@ -233,6 +239,24 @@ impl StoredVerdict {
         matches!(self, Self::Listed(_)) && self.reasons().any(is_opt_out)
     }
 
+    pub fn is_undetermined(self) -> bool {
+        matches!(self, Self::Undetermined(_))
+    }
+
+    pub fn is_on_federal_list(self) -> bool {
+        self.reasons().any(|reason| reason == Reason::FederalDncRegistry.as_str())
+    }
+
+    pub fn is_on_federal_list_only(self) -> bool {
+        self.reasons().eq([Reason::FederalDncRegistry.as_str()])
+    }
+
+    /// Whether nothing blocks the number that an exemption cannot override.
+    pub fn is_on_official_lists_only(self) -> bool {
+        let official = [Reason::FederalDncRegistry, Reason::StateDncRegistry].map(Reason::as_str);
+        !matches!(self, Self::Listed(_)) || self.reasons().all(|reason| official.contains(&reason))
+    }
+
     pub fn is_stale(self) -> bool {
         matches!(self, Self::Unknown(_)) && self.reasons().any(|cause| cause == Cause::Stale.as_str())
     }
@@ -301,6 +325,8 @@ impl StoredCall {
                 missing.is_empty() || missing.split(", ").any(|name| name == field)
             }),
             import: outcome.detail(IMPORT_ID).parse().ok(),
+            file: TextHash::new(outcome.detail(FILE_CHECKSUM)),
+            explanation: TextHash::default(),
             results_from: None,
             skipped: RowKind::from_event(&outcome.event),
         }
@@ -385,6 +411,7 @@ impl StoredCheck {
                 && [HOURS, CONSENT, STATE_RULES, ATTEMPTS]
                     .iter()
                     .all(|name| compliance(outcome, name) <= Some(Compliance::Compliant)),
+            is_before_dialing: false,
             overrides_listing: !outcome.detail("ground").is_empty(),
             is_exempt: !outcome.detail("ground").is_empty()
                 || !outcome.detail(CONSENT_INSTEAD_OF_LIST).is_empty()

@@ -1,12 +1,11 @@
 //! Compares a call with its withdrawn reports. A replacement clears a violation by correcting a fact. If it only omits the
 //! fact, the call is undetermined. It clears a doubt in the same way, or by ignoring a column on purpose.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_audit::archive::name::RecordId;
 use dnc_core::policy::Compliance;
 
-use super::UndeterminedCause;
 use super::assessment::Assessment;
 use super::dictionary::Dictionary;
 use super::events::CallEvent;
@@ -15,8 +14,8 @@ use super::number_records::NumberRecords;
 use super::profiles::PROFILE_FIELDS;
 use super::readings::CallReport;
 use super::stored::StoredCall;
+use super::{MAX_SHIFT_MS, UndeterminedCause};
 use crate::calls::details::OTHER;
-use crate::calls::{MAX_ZONE_SHIFT, may_be_same_time};
 
 /// Limits the withdrawn reports of one number that are kept in memory. Beyond it, no call to the number is lawful.
 const MAX_REPORTS: usize = 100_000;
@@ -57,37 +56,32 @@ impl WithdrawnReports {
         Assessment { verdict: result.verdict, facts: result.facts, ..merged }
     }
 
-    /// The reports of each withdrawn import that are most like `new`. A correction can have changed the time.
+    /// The reports that `new` may correct: of each withdrawn import, the same call, or else all that differ by no more
+    /// than a time zone.
     pub(super) fn matching<'a>(
         &'a self,
         dictionary: &'a Dictionary,
         new: CallReport<'a>,
     ) -> impl Iterator<Item = CallReport<'a>> {
-        let shift_ms = MAX_ZONE_SHIFT.as_millis() as u64;
-        let [start, end] =
-            [new.at_ms.saturating_sub(shift_ms), new.at_ms + shift_ms + 1].map(|ms| (ms, RecordId(0, 0)));
-        let nearby = self.0.range(start..end).map(move |(&(at_ms, record), event)| {
-            let is_same_time = may_be_same_time((at_ms / 1_000) as i64, (new.at_ms / 1_000) as i64);
-            let similarities = [
-                at_ms.abs_diff(new.at_ms) < 60_000,
-                is_same_time,
-                is_same_time && [at_ms, new.at_ms].iter().all(|ms| !ms.is_multiple_of(60_000)),
-                has_same_id(event, new.event),
-                event.line > 0 && event.line == new.event.line,
-            ];
-            let score = similarities.into_iter().filter(|is_similar| *is_similar).count();
-            (score, CallReport { at_ms, record, event, stored: dictionary.stored(event) })
-        });
-        let mut best = BTreeMap::new();
-        for (score, old) in nearby.clone() {
-            best.entry(old.stored.import).and_modify(|best| *best = score.max(*best)).or_insert(score.max(1));
-        }
-        nearby.filter(move |(score, old)| *score == best[&old.stored.import]).map(|(_, old)| old)
+        let settled = BTreeSet::from_iter(self.same_call(dictionary, new).map(|old| old.stored.import));
+        self.nearby(dictionary, new.at_ms)
+            .filter(move |old| !settled.contains(&old.stored.import) || old.identity().is_same_call(new.identity()))
     }
-}
 
-pub(super) fn has_same_id(old: &CallEvent, new: &CallEvent) -> bool {
-    !old.call_id.is_empty() && old.call_id == new.call_id
+    pub(super) fn same_call<'a>(
+        &'a self,
+        dictionary: &'a Dictionary,
+        new: CallReport<'a>,
+    ) -> impl Iterator<Item = CallReport<'a>> {
+        self.nearby(dictionary, new.at_ms).filter(move |old| old.identity().is_same_call(new.identity()))
+    }
+
+    fn nearby<'a>(&'a self, dictionary: &'a Dictionary, at_ms: u64) -> impl Iterator<Item = CallReport<'a>> {
+        let [start, end] =
+            [at_ms.saturating_sub(MAX_SHIFT_MS), at_ms + MAX_SHIFT_MS + 1].map(|ms| (ms, RecordId(0, 0)));
+        let report = |(&(at_ms, record), event)| CallReport { at_ms, record, event, stored: dictionary.stored(event) };
+        self.0.range(start..end).map(report)
+    }
 }
 
 /// Evaluates a call with the facts that only `old` has, and names the one that matters.

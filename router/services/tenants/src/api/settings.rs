@@ -104,6 +104,7 @@ fn settings_to_proto(current: &TenantSnapshot) -> v1::TenantSettings {
         suspended,
         require_tenant: tenant.options.require_tenant,
         company_name: tenant.options.company_name.clone(),
+        time_zone: tenant.options.time_zone.clone(),
         notes,
         diagnostics,
     }

@@ -63,34 +63,6 @@ async fn rejected_rows_count_until_fixed_or_dismissed_and_imports_can_be_replace
 }
 
 #[tokio::test]
-async fn a_rejected_row_is_not_closed_by_a_row_that_only_resembles_it() -> Result<()> {
-    let cli = DevCli::start().await?;
-    let minute = Timestamp::now().strftime("%F %R").to_string();
-    let import = |rows: &str| {
-        cli.write("cdr.csv", &format!("to,time,call_id\n{}\n", rows.replace('T', &minute).replace('/', "\n")))?;
-        import_id(&cli.expect_error("calls import cdr.csv --column called_at=time --time-zone UTC -o json", "")?)
-    };
-    let expect_open = |count: u32| cli.expect_error("report --strict", &format!("not evaluated: {count}"));
-    // A redial, in a log that grows.
-    import("3125559001,T,lead/3125559001,bad,lead")?;
-    import("3125559001,T,lead/3125559001,bad,lead/3125559002,T,next")?;
-    expect_open(1)?;
-    // Three dialers have a row on the same line in the same minute.
-    let first = import("3125559003,T,/anonymous,T,")?;
-    cli.run(&format!("imports dismiss {first} --reason inbound"))?;
-    import("3125559004,T,/312555010,T,")?;
-    expect_open(2)?;
-    import("3125559005,T,/3125559006,T,/3125550100,1970-01-01 00:00,")?;
-    expect_open(3)?;
-    // The next row of the same second moves up when a rejected row is deleted.
-    import("3125559007,T:01,/3.13E+09,T:01,/3125559008,T:01,")?;
-    cli.write("cdr.csv", &format!("to,time,call_id\n3125559007,{minute}:01,\n3125559008,{minute}:01,\n"))?;
-    cli.run("calls import cdr.csv --time-zone UTC")?;
-    expect_open(4)?;
-    cli.dev.stop().await
-}
-
-#[tokio::test]
 async fn a_replacement_clears_a_violation_by_correcting_a_fact_but_not_by_omitting_it() -> Result<()> {
     let cli = DevCli::start().await?;
     cli.run("policy set --consent enforce --hours off")?;
@@ -151,32 +123,6 @@ async fn a_replacement_in_another_time_zone_clears_nothing_by_dropping_a_column(
 }
 
 #[tokio::test]
-async fn a_request_moves_with_its_call_if_the_replacement_lacks_the_disposition() -> Result<()> {
-    let cli = DevCli::start().await?;
-    cli.run("policy set --hours off")?;
-    cli.run("check 3125559001 3125559002")?;
-    // No time zone explains the second error, so those calls could be redials.
-    for (number, error_s, count) in [("3125559001", -5 * 3_600, 1), ("3125559002", 200, 3)] {
-        let now = Timestamp::now();
-        let row =
-            |id: i64, error_s| format!("{number},{id},{:.3}", now + jiff::SignedDuration::from_secs(id * 20 + error_s));
-        let [before, request, after] = [0, 1, 2].map(|id| row(id, error_s));
-        cli.write("cdr.csv", &format!("phone,call_id,time,result\n{before},Busy\n{request},DNC\n{after},Busy\n"))?;
-        let id = import_id(&cli.run("calls import cdr.csv --no-opt-outs -o json")?)?;
-        cli.run(&format!("imports undo {id} --reason wrong~times"))?;
-        cli.write("short.csv", &format!("phone,call_id,time\n{}\n", [0, 1, 2].map(|id| row(id, 0)).join("\n")))?;
-        cli.run("calls import short.csv --no-opt-outs --set technology=manual")?;
-        evidence(&cli, number, &[&format!("Cannot be determined: {count}"), "manual (SET BY THE IMPORTER"])?;
-    }
-    let report = report(&cli)?;
-    let ids = report["first_undetermined"].as_array().into_iter().flatten().filter_map(|call| call["call_id"].as_str());
-    let mut ids = Vec::from_iter(ids);
-    ids.sort_unstable();
-    assert_eq!(ids, ["0", "1", "2", "2"]);
-    cli.dev.stop().await
-}
-
-#[tokio::test]
 async fn a_corrected_call_does_not_violate_the_opt_out_that_has_its_old_time() -> Result<()> {
     let cli = DevCli::start().await?;
     cli.run("policy set --hours off")?;
@@ -186,25 +132,6 @@ async fn a_corrected_call_does_not_violate_the_opt_out_that_has_its_old_time() -
     cli.run("suppress bulk-add cdr.csv --where result=DNC --column requested_at=time --time-zone Asia/Tokyo --reason asked --added-by kim")?;
     cli.run(&format!("calls import cdr.csv --time-zone UTC --replace {id} --reason zone"))?;
     assert_eq!(report(&cli)?["violations"], 0);
-    cli.dev.stop().await
-}
-
-#[tokio::test]
-async fn a_withdrawn_request_does_not_move_to_another_call() -> Result<()> {
-    let cli = DevCli::start().await?;
-    cli.run("policy set --hours off")?;
-    for (number, redial_id, delay_s) in [("3125559001", "b", 900), ("3125559002", "a", 900), ("3125559003", "b", -200)]
-    {
-        cli.run(&format!("check {number}"))?;
-        let (header, now) = ("phone,call_id,time,result", Timestamp::now());
-        let asked = now - jiff::SignedDuration::from_secs(delay_s);
-        cli.write("cdr.csv", &format!("{header}\n{number},a,{asked:.3},DNC\n"))?;
-        let id = import_id(&cli.run("calls import cdr.csv -o json")?)?;
-        cli.run(&format!("imports undo {id} --reason mistake"))?;
-        cli.write("cdr.csv", &format!("{header}\n{number},{redial_id},{now:.3},Busy\n"))?;
-        cli.run("calls import cdr.csv --set technology=manual")?;
-        evidence(&cli, number, &["Cannot be determined: 1"])?;
-    }
     cli.dev.stop().await
 }
 

@@ -4,6 +4,7 @@
 mod corrections;
 mod late_logs;
 mod requests;
+mod reviews;
 mod stop_requests;
 
 use anyhow::{Context, Result, ensure};
@@ -73,7 +74,7 @@ async fn a_call_takes_missing_facts_from_its_check_and_is_undetermined_without_t
     assert_eq!(calls(&first, "first_undetermined", "reasons"), json!({ "02": "technology", "05": "other_campaign" }));
     ensure!(first["first_violations"][0]["kind"] == "opted_out" && first["violations_by_agent"]["kim"] == 3, "{first}");
     evidence(&cli, LISTED, &["Violations: 0", "brand: Harbor (from its check)"])?;
-    evidence(&cli, "3125559004", &["technology: manual (ASSUMED from a default)"])?;
+    evidence(&cli, "3125559004", &["technology: manual (the company&#39;s default)"])?;
 
     cli.run("suppress undo 3125559005 --reason wrong~number")?;
     let undone = report(&cli)?;

@@ -205,6 +205,7 @@ pub async fn set_tenant_settings(client: &Client) -> Result<()> {
         opt_outs_across_campaigns: Some(true),
         exemption_max_age_days: [("crm".into(), 30)].into(),
         company_name: Some("North, Inc.".into()),
+        time_zone: Some("America/Chicago".into()),
         suspended: Some("unpaid".into()),
         // Only the default tenant has this setting, so the test sets it separately.
         require_tenant: None,

@@ -1,3 +1,7 @@
+mod identity;
+mod reviews;
+mod scrubs;
+
 use dnc_audit::convert::policy::*;
 use dnc_proof::facts::RecordOutcome;
 

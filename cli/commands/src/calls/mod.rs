@@ -1,6 +1,8 @@
 //! `dnc calls`: imports a dialer's call log, and lists its violations: the calls that no check allowed. An omission is
 //! a warning that audit records may be missing.
 
+mod review;
+
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -13,7 +15,7 @@ use futures::future::BoxFuture;
 
 use super::audit::omissions::OmissionWarnings;
 use super::encryption::EncryptionArgs;
-use super::report::PeriodArgs;
+use super::report::{PeriodArgs, ReportPeriod};
 use super::suppress::EXIT_PARTIAL;
 use super::upload::{BATCH_RETRY_TIMEOUT, or_default_if_unimplemented};
 use crate::args::{ClientArgs, OutputFormat};
@@ -32,12 +34,15 @@ pub struct CallsArgs {
 enum Command {
     /// Record the calls in a dialer's call log (CDR), each with its verdict at the time of the call.
     ///
-    /// Import soon after the calls: a call cannot be determined once the list versions of its time are deleted.
     /// Importing a file again counts no call twice. Exit codes: 0 on success, 1 if some rows were rejected, 2 on
     /// failure.
     Import(Box<ImportArgs>),
     /// List the violations of a period, oldest first, or export all of them as CSV.
     Violations(Box<ViolationsArgs>),
+    /// Mark findings of the report as explained or confirmed, with a reason and a reference.
+    ///
+    /// The original verdict stays beside the review, and new facts reopen it.
+    Review(Box<review::ReviewArgs>),
     /// Report that an allowed call was not dialed, so that it does not count toward attempt limits.
     ///
     /// Exit codes: 0 if its reservation was freed, 1 if it has none, 2 on failure.
@@ -76,7 +81,7 @@ struct ImportArgs {
     /// Add no opt-outs for dispositions such as Do Not Call.
     #[arg(long)]
     no_opt_outs: bool,
-    /// What an unknown disposition means: do_not_call, wrong_number or other. The answer is saved for all later calls,
+    /// What an unknown disposition means: do_not_call, wrong_number, not_dialed or other. The answer is saved for all later calls,
     /// which needs dnc:write. Repeatable.
     #[arg(long, value_name = "VALUE=MEANING", value_parser = dispositions::parse)]
     disposition: Vec<dispositions::Answer>,
@@ -122,6 +127,7 @@ pub fn run(args: CallsArgs) -> crate::CommandFuture {
     Box::pin(async move {
         match args.command {
             Command::Import(args) => args.run().await,
+            Command::Review(args) => args.run().await.map(|()| ExitCode::SUCCESS),
             Command::NotDialed(args) => args.run().await,
             Command::Violations(args) => args.run().await.map(|()| ExitCode::SUCCESS),
         }
@@ -166,7 +172,7 @@ impl CallDestination for RemoteDestination {
             let sent = match calls {
                 None => sent,
                 Some(mut calls) => match or_default_if_unimplemented(sent) {
-                    Ok(response) if response.recorded == 0 && !calls.is_empty() => {
+                    Ok(response) if response.recorded + response.not_dialed == 0 && !calls.is_empty() => {
                         let values = calls
                             .iter_mut()
                             .flat_map(|call| [&mut call.channel, &mut call.purpose, &mut call.technology]);
@@ -241,14 +247,19 @@ fn print_import(result: &v1::UploadResult, is_dry_run: bool) -> Result<()> {
 
 impl ViolationsArgs {
     async fn run(self) -> Result<()> {
-        let (start_date, end_date) = self.period.dates()?;
         let Self { undetermined, policy_warnings, .. } = self;
-        let default_start = self.period.has_default_start();
         let client = connect(&self.client_args)?;
+        let ReportPeriod { start_date, end_date, time_zone, default_start } = self.period.resolve(&client).await?;
         let omissions = OmissionWarnings::default();
         if let Some(file) = self.file {
-            let request =
-                ExportViolationsRequest { start_date, end_date, default_start, undetermined, policy_warnings };
+            let request = ExportViolationsRequest {
+                start_date,
+                end_date,
+                time_zone,
+                default_start,
+                undetermined,
+                policy_warnings,
+            };
             let stream = client.export_violations(request).await.user_context("failed to export the violations")?;
             return omissions
                 .write_export(
@@ -262,6 +273,7 @@ impl ViolationsArgs {
         let mut request = ListViolationsRequest {
             start_date,
             end_date,
+            time_zone,
             undetermined,
             policy_warnings,
             default_start,
@@ -302,7 +314,7 @@ fn print_table(violations: &[Violation]) -> Result<()> {
     let row = |violation: &Violation| {
         let verdict = format!("{} {}", violation.verdict, violation.reasons.join(", "));
         [
-            &violation.called_at,
+            violation.called_at.as_str(),
             &violation.phone_number,
             &violation.kind,
             &verdict,
@@ -310,9 +322,27 @@ fn print_table(violations: &[Violation]) -> Result<()> {
             &violation.call_record,
             &violation.check_record,
             &violation.amended_at,
+            &violation.finding_id,
+            match &violation.review {
+                Some(review) if review.reopened => "reopened",
+                Some(review) => &review.result,
+                None if violation.proposal.is_empty() => "",
+                None => "proposed",
+            },
         ]
         .map(String::from)
     };
-    let header = ["CALLED AT", "NUMBER", "TYPE", "AT THE TIME", "CALL ID", "CALL RECORD", "CHECK RECORD", "AMENDED AT"];
+    let header = [
+        "CALLED AT",
+        "NUMBER",
+        "TYPE",
+        "AT THE TIME",
+        "CALL ID",
+        "CALL RECORD",
+        "CHECK RECORD",
+        "AMENDED AT",
+        "FINDING ID",
+        "REVIEW",
+    ];
     output::table(&header, violations.iter().map(row))
 }

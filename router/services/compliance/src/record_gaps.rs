@@ -1,0 +1,97 @@
+//! What the records of a period lack, as findings that a person can review.
+
+use dnc_audit::convert::millis;
+use dnc_clock::{DAY_MS, format_rfc3339, utc_date};
+use dnc_proof::entry::{Gap, GapCause};
+use dnc_proto::v1;
+
+use crate::violations::review::{FindingId, Review, ReviewResult};
+
+/// The records that may be missing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum MissingRecords {
+    /// A router's crash loses no call or change, because those are replicated before they are acknowledged.
+    Checks,
+    /// Opt-outs from after the period, which may be dated before its calls.
+    LaterOptOuts,
+    Any,
+    /// None are missing, but this many opt-outs were entered late.
+    Late(u64),
+}
+
+#[derive(Clone)]
+pub struct RecordGap {
+    pub id: FindingId,
+    pub kind: &'static str,
+    pub missing: MissingRecords,
+    pub message: String,
+    /// An earlier review does not count.
+    pub last_change_ms: u64,
+    pub review: Option<Review>,
+}
+
+impl RecordGap {
+    /// `identity` must be the same in every period.
+    fn new(at_ms: u64, identity: &str, kind: &'static str, missing: MissingRecords, message: String) -> Self {
+        let id = FindingId::new(at_ms, &format!("{kind} {identity}"));
+        Self { id, kind, missing, message, last_change_ms: 0, review: None }
+    }
+
+    pub fn in_log(gap: &Gap, is_after_period: bool) -> Self {
+        let missing = match gap.cause {
+            GapCause::Silent | GapCause::Dropped => MissingRecords::Checks,
+            GapCause::Lost if is_after_period => MissingRecords::LaterOptOuts,
+            GapCause::Lost => MissingRecords::Any,
+        };
+        let identity = format!("{} {} {}", gap.run, millis(gap.from), gap.records_before);
+        Self::new(millis(gap.until.unwrap_or(gap.from)), &identity, gap.cause.as_str(), missing, gap.to_string())
+    }
+
+    pub fn closed_log([from_ms, until_ms]: [u64; 2], is_after_period: bool) -> Self {
+        let missing = if is_after_period { MissingRecords::LaterOptOuts } else { MissingRecords::Any };
+        let [from, until] = [from_ms, until_ms].map(|ms| format_rfc3339(ms / 1_000 * 1_000));
+        Self::new(until_ms, &from, "closed", missing, format!("the audit log was closed from {from} to {until}"))
+    }
+
+    /// The log does not say whose records were erased, so one review covers all of a tenant's erasures so far.
+    pub fn erasures(count: u64, log_start_ms: u64) -> Self {
+        let message = format!("records were erased on request: {count} in all periods");
+        Self::new(log_start_ms, &count.to_string(), "erased", MissingRecords::Any, message)
+    }
+
+    pub fn late_opt_outs(count: u64, last_added_ms: u64) -> Self {
+        let message = format!(
+            "opt-outs were entered on {} (UTC), more than 14 days after their requests: {count}",
+            utc_date(last_added_ms)
+        );
+        let day = (last_added_ms / DAY_MS).to_string();
+        let gap = Self::new(last_added_ms, &day, "late_opt_outs", MissingRecords::Late(count), message);
+        Self { last_change_ms: last_added_ms, ..gap }
+    }
+
+    pub fn label(&self) -> &'static str {
+        match self.missing {
+            MissingRecords::Checks => "A crash or an overload lost some records of scrubs",
+            MissingRecords::Late(_) => "Opt-outs entered more than 14 days late",
+            _ if self.kind == "erased" => "Records erased on request",
+            MissingRecords::LaterOptOuts => "A later gap in the audit log",
+            MissingRecords::Any => "A gap in the audit log",
+        }
+    }
+
+    pub fn review_result(&self) -> Option<ReviewResult> {
+        self.review.as_ref().filter(|review| review.at_ms >= self.last_change_ms).map(|review| review.result)
+    }
+
+    pub fn to_proto(&self, needs_review: bool) -> v1::RecordGap {
+        let review =
+            |review: &Review| v1::FindingReview { reopened: self.review_result().is_none(), ..review.to_proto() };
+        v1::RecordGap {
+            finding_id: self.id.to_string(),
+            kind: self.kind.into(),
+            message: self.message.clone(),
+            needs_review,
+            review: self.review.as_ref().map(review),
+        }
+    }
+}
