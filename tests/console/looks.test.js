@@ -259,6 +259,8 @@ looks('evidence', '#/evidence', async (tab) => {
 });
 
 looks('report', '#/report', withRow('Safe harbor', '31 days'));
+looks('report-review', '#/report', (tab) => press(tab, 'Review the call to (201) 555-0105'));
+looks('report-policy', '#/report', (tab) => press(tab, 'Store the policy'));
 
 looks('integrations', '#/integrations', async (tab) => {
   await press(tab, 'Asterisk');

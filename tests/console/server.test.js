@@ -23,6 +23,7 @@ import {
   sees,
   verdictIs,
   visit,
+  ZONE,
 } from './support/browser.js';
 import { until } from './support/cluster.js';
 import { ftcMock, fullList, LOGIN } from './support/ftc.js';
@@ -74,9 +75,11 @@ test('a server is set up, warns by email, loses its disk, and is restored with e
   let recoveryFile;
 
   await visit(tab, lost.setupLink, RESTARTS, async () => {
-    await fill(tab, { 'Email or username': ADMIN, ...NEW_PASSWORD });
+    await fill(tab, { 'Company name': 'Acme Solar LLC', 'Email or username': ADMIN, ...NEW_PASSWORD });
     await press(tab, 'Create admin');
     await sees(tab, 'Backups are not safe yet');
+    const company = await lost.api('GET', '/dnc/settings');
+    assert.deepEqual([company.company_name, company.time_zone], ['Acme Solar LLC', ZONE]);
 
     await go(tab, 'Get started');
     await press(tab, 'Download from the FTC automatically');
@@ -180,4 +183,19 @@ test('a server is set up, warns by email, loses its disk, and is restored with e
   });
   assert.ok((await replacement.command('audit', 'history', '2125550123')).includes(AGENT));
   assert.deepEqual(ftc.calls, ['Login', 'GetURLS', 'GetDNCFileByUrl']);
+});
+
+test('the first admin gets in even if the company cannot be saved', async (t) => {
+  const tab = await launch();
+  t.after(() => tab.context().browser().close());
+  const server = await Server.launch(t);
+  await visit(tab, server.setupLink, { failing: /ERR_FAILED/ }, async () => {
+    await tab.route('**/dnc/settings', (route) =>
+      route.request().method() === 'PATCH' ? route.abort() : route.fallback(),
+    );
+    await fill(tab, { 'Company name': 'Acme Solar LLC', 'Email or username': ADMIN, ...NEW_PASSWORD });
+    await press(tab, 'Create admin');
+    await go(tab, 'Report');
+    await sees(tab, 'the company has no time zone');
+  });
 });

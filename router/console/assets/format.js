@@ -1,4 +1,4 @@
-// Numbers, dates and times for people. Times are in the viewer's time zone, with UTC on hover.
+// Numbers, dates and times for people. Times are in the viewer's time zone by default, with UTC on hover.
 
 import { html } from '/console/vendor/lit-html.js';
 
@@ -23,14 +23,14 @@ export const formatted = (at, options) => new Date(at).toLocaleString('en-US', o
 export const clock = (at, timeZone) =>
   formatted(at, { hour: 'numeric', minute: '2-digit', timeZoneName: 'short', timeZone });
 
-/** @type {(at: string) => string} */
-export const timeText = (at) => `${formatted(at, { dateStyle: 'medium' })}, ${clock(at)}`;
+/** @type {(at: string, timeZone?: string) => string} */
+export const timeText = (at, timeZone) => `${formatted(at, { dateStyle: 'medium', timeZone })}, ${clock(at, timeZone)}`;
 
-/** @type {(at: string | null | undefined) => unknown} */
-export function time(at) {
+/** @param {string | null | undefined} at @param {string} [timeZone] @returns {unknown} */
+export function time(at, timeZone) {
   if (!at) return '–';
   const utc = new Date(at).toISOString();
-  return html`<time datetime=${utc} title="${utc.slice(0, 10)} ${utc.slice(11, 19)} UTC">${timeText(at)}</time>`;
+  return html`<time datetime=${utc} title="${utc.slice(0, 10)} ${utc.slice(11, 19)} UTC">${timeText(at, timeZone)}</time>`;
 }
 
 /** A calendar date, such as that of a list. It is the same in every time zone. @type {(day: string | null | undefined) => string} */
@@ -39,8 +39,11 @@ export const date = (day) => (day ? formatted(day.slice(0, 10), { dateStyle: 'me
 /** The viewer's date of a time. Midnight UTC means that only the date is known. @type {(at: string) => string} */
 export const dateOfTime = (at) => (Date.parse(at) % DAY_MS ? formatted(at, { dateStyle: 'medium' }) : date(at));
 
-/** A UTC date as YYYY-MM-DD, as the API takes it. @type {(daysAgo?: number) => string} */
-export const day = (daysAgo = 0) => new Date(Date.now() - daysAgo * DAY_MS).toISOString().slice(0, 10);
+/** A date as YYYY-MM-DD, as the API takes it. */
+export function day(daysAgo = 0, timeZone = 'UTC') {
+  const [month, date, year] = new Date().toLocaleDateString('en-US', { timeZone }).split('/').map(Number);
+  return new Date(Date.UTC(year, month - 1, date - daysAgo)).toISOString().slice(0, 10);
+}
 
 /** @type {(name: string) => string} */
 export const words = (name) =>

@@ -42,10 +42,21 @@ const US_ZONES = {
   'Pacific/Honolulu': 'Hawaii',
 };
 
+/** @param {string} zone */
+export const zoneName = (zone) => US_ZONES[zone] ?? zone.replaceAll('_', ' ');
+
 /** The US time zones first, then all others. @type {Choice[]} */
 export const TIME_ZONES = [
   ...new Set([...Object.keys(US_ZONES), 'UTC', ZONE, ...Intl.supportedValuesOf('timeZone')]),
-].map((zone) => [zone, US_ZONES[zone] ?? zone.replaceAll('_', ' ')]);
+].map((zone) => [zone, zoneName(zone)]);
+
+/** The choices of a required time zone, including `zone`. @param {string | undefined} zone @returns {Choice[]} */
+export const zoneChoices = (zone) => [
+  ['', 'Choose one'],
+  // Browsers list some zones under an older name.
+  ...(zone && !TIME_ZONES.some(([name]) => name === zone) ? [zone] : []),
+  ...TIME_ZONES,
+];
 
 /** The states, as `US-TX`, that a finding says have their own DNC list and no registry. @param {Api.Finding} finding */
 export const statesWithoutList = ({ code, params }) =>

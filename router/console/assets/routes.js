@@ -51,7 +51,7 @@ const GROUPS = {
     entry('Evidence', 'shield', 'Everything on record about one number, for a complaint or a demand letter.',
       view('evidence', ['compliance:read'], () => import('./pages/evidence.js'))),
     entry('Report', 'document', 'Your checks, violations and safe harbor status for a period.',
-      view('report', ['compliance:read'], () => import('./pages/report.js'))),
+      view('report', ['compliance:read'], () => import('./pages/report/index.js'))),
   ],
   Admin: [
     entry('Integrations', 'plug', 'Connect your dialer or phone switch, so that every call is checked first.',

@@ -145,7 +145,7 @@ export const ruleText = (rule) => sentence(rule.replace(/^[A-Z]{2}(-[A-Z]{2})?\b
 
 /** A message of the API as a sentence, with local times. @param {string} message */
 export function sentence(message) {
-  const text = message.trim().replace(/\d{4}-\d\d-\d\dT\d\d:\d\d:[\d.]+Z/g, timeText);
+  const text = message.trim().replace(/\d{4}-\d\d-\d\dT\d\d:\d\d:[\d.]+Z/g, (at) => timeText(at));
   // A leading file name keeps its case.
   const cased = /^\S*\.\w/.test(text) ? text : capitalized(text);
   return text && !/[.?!]$/.test(text) ? `${cased}.` : cased;

@@ -73,6 +73,17 @@ interface Question {
   fields?: unknown;
 }
 
+/** What the parts of the Report page share. */
+interface ReportContext {
+  /** The company's time zone, if it has one. */
+  zone: string | undefined;
+  /** Shows its outcome at the top of the page. */
+  change: Changes;
+  /** Shows no outcome: its dialog stays open until the report has been refreshed. */
+  reviewing: Changes;
+  refresh: () => void;
+}
+
 interface ListName {
   registry: string;
   type: string;

@@ -3,7 +3,7 @@
 import { call } from '../api.js';
 import { download, save } from '../files.js';
 import { date, phone, some, time, timeText, words } from '../format.js';
-import { TIME_ZONES } from '../places.js';
+import { zoneChoices } from '../places.js';
 import { may, takeHandover } from '../session.js';
 import {
   button,
@@ -37,9 +37,18 @@ const warningsOf = ({ hours, hours_rule: rule, consent, state_findings: findings
     findings,
   ].filter(Boolean);
 
+/** The events whose API names do not read well. @type {Record<string, string>} */
+const EVENTS = {
+  call: 'Call reported',
+  call_row_not_dialed: 'Attempt reported, not dialed',
+  finding_reviewed: 'Finding reviewed',
+  policy_document_stored: 'Written policy stored',
+  policy_document_part: 'Part of the written policy stored',
+};
+
 /** A verdict here is from the past, so it has no color. @param {Api.AuditRecord} it */
 function eventOf({ event, verdict, details = {} }) {
-  if (event === 'call') return 'Call reported';
+  if (event in EVENTS) return EVENTS[event];
   if (!verdict) return sentence(words(event)).slice(0, -1);
   const warned = [
     details.hours === 'broken' && 'NOT NOW',
@@ -56,14 +65,6 @@ async function zoneOf({ phone_number: number }, signal) {
   const options = { path: { phone: String(number) }, signal };
   return (await call('GET /api/v1/dnc/hours/{phone}', options).catch(() => undefined))?.time_zones[0];
 }
-
-/** @param {string | undefined} zone @returns {Choice[]} */
-const zoneChoices = (zone) => [
-  ['', 'Choose one'],
-  // Browsers list some zones under an older name.
-  ...(zone && !TIME_ZONES.some(([name]) => name === zone) ? [zone] : []),
-  ...TIME_ZONES,
-];
 
 /** @param {Api.AuditRecord} it */
 function detailsOf({ event, reasons = [], evidence = [], details = {}, checked_by: checker, key }) {
@@ -136,7 +137,7 @@ export default function evidence(page) {
       it.call_results?.length
         ? table('Calls, worst first', it.call_results, {
             Time: (it) => time(it.called_at),
-            Result: (it) => html`<b>${CALL_RESULTS[it.result]}</b>`,
+            Result: (it) => [html`<b>${CALL_RESULTS[it.result]}</b>`, hint(it.review && `Reviewed: ${it.review}`)],
             Findings: findingsOf,
             'Call ID': (it) => it.call_id,
           })

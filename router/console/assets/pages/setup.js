@@ -1,6 +1,7 @@
 // The page behind the one-time link of `dnc server`: creating the first admin, or restoring a lost server.
 
 import { call, Failure } from '../api.js';
+import { companyFields, saveCompany } from '../company.js';
 import { dropZone } from '../files.js';
 import { newPassword, newPasswordFields, startSession } from '../password.js';
 import { card, field, folded, form, hint, html, note, outcome, shown, submit } from '../ui.js';
@@ -21,7 +22,10 @@ export default function setup(page, token, enter) {
 
   const create = page.task(async (_, /** @type {Fields} */ fields) => {
     last = await step({ name: fields.name, password: newPassword(fields) });
-    enter(await startSession(fields.name, fields.password));
+    const info = await startSession(fields.name, fields.password);
+    // The link is used up, so a failure must not keep the admin out. The Report page can save the company later.
+    await saveCompany(fields).catch(() => {});
+    enter(info);
   });
   const restore = page.task(async (_, /** @type {Fields} */ { location }) => {
     if (files.length !== 1 || files[0].size > MAX_FILE_BYTES) throw new Failure('Choose the recovery file.');
@@ -33,6 +37,7 @@ export default function setup(page, token, enter) {
       'Create the first admin',
       form(
         (fields) => create.once(fields),
+        companyFields(),
         field('Email or username', 'name', { required: true, autocomplete: 'username' }),
         newPasswordFields(),
         submit('Create admin'),

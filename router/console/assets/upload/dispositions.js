@@ -13,6 +13,7 @@ const MEANINGS = [
   ['other', 'No request to stop'],
   ['do_not_call', 'Asked not to be called'],
   ['wrong_number', 'Wrong number'],
+  ['not_dialed', 'The number was not dialed'],
 ];
 
 /** @param {[value: string, meaning: string][]} answers */
