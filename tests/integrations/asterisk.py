@@ -24,7 +24,7 @@ MODULES = """
 res_pjproject res_sorcery_astdb res_sorcery_config res_sorcery_memory res_pjsip res_pjsip_pubsub res_pjsip_session res_rtp_asterisk
 res_pjsip_sdp_rtp res_pjsip_endpoint_identifier_ip chan_pjsip app_dial app_userevent pbx_config pbx_spool res_clioriginate res_speech
 res_agi res_http_websocket res_websocket_client res_stasis res_stasis_answer res_stasis_playback res_stasis_recording res_stasis_snoop
-res_ari res_ari_model res_ari_channels
+res_ari res_ari_model res_ari_channels cdr_csv
 """
 FILES = {
     "asterisk.conf": """
@@ -43,6 +43,7 @@ astcachedir = {directory}
 """,
     "logger.conf": "[logfiles]\nconsole = notice,warning,error\n",
     "stasis.conf": "",
+    "cdr.conf": recipe("asterisk", "Call log"),
     "modules.conf": "[modules]\nautoload = no\n{load}",
     "manager.conf": """
 [general]
@@ -143,7 +144,8 @@ def asterisk(root: Path, plan: str, directory: Path) -> Iterator[Asterisk]:
     loader = next(root.glob("**/*-linux-gnu/ld-linux-*.so.?"))
     libraries = ":".join(str(path) for pattern in ("lib/*-linux-gnu", "usr/lib/*-linux-gnu", "usr/lib") for path in root.glob(pattern))
     command = [str(loader), "--library-path", libraries, str(root / "usr/sbin/asterisk"), "-f", "-n", "-C", str(directory / "asterisk.conf")]
-    (directory / "outgoing").mkdir()
+    for name in "outgoing", "cdr-csv":
+        (directory / name).mkdir()
     with carrier() as (carrier_port, called):
         values = {"root": root, "modules": modules, "directory": directory, "secret": secret, "carrier": carrier_port, "plan": plan, **ports}
         for name, text in FILES.items():

@@ -1,5 +1,6 @@
 """Originated calls and crafted numbers on a real Asterisk. test_calls.py runs its dial plan through outages."""
 
+import json
 import threading
 from contextlib import contextmanager
 from dataclasses import replace
@@ -72,3 +73,22 @@ def test_the_documented_prefixes_are_removed_for_the_check(cluster, start):
         for prefix in ("91", "0111"):
             wait_for("a call goes out", lambda number=prefix + CLEAR: switch.dial(number) == {number})
             assert switch.dial(prefix + LISTED) == set()
+
+
+def test_the_cdr_of_a_blocked_call_is_no_violation_unless_it_was_dialed(cluster, start, tmp_path):
+    def audit():
+        return json.loads(cluster.run("report", "--output=json").stdout)["audit"]
+
+    # This dial plan ignores the verdict for one number.
+    with start(cluster.plaintext, {" same => n,Hangup(21)": f' same => n,GotoIf($["${{EXTEN}}" = "{OPTED_OUT}"]?dial)\n same => n,Hangup(21)'}) as switch:
+        wait_for("a call goes out", lambda: switch.dial(CLEAR) == {CLEAR})
+        assert switch.dial(LISTED) == switch.originate("ami", LISTED) == set()
+        assert switch.dial(OPTED_OUT) == {OPTED_OUT}
+        log = tmp_path / "cdr-csv/Master.csv"
+        wait_for("the last call is logged", lambda: log.exists() and OPTED_OUT in log.read_text())
+    before = audit()
+    cluster.run("calls", "import", str(log), "--time-zone=UTC")
+    after = audit()
+    assert after["not_dialed"] >= before.get("not_dialed", 0) + 2
+    assert after["violations"] == before["violations"] + 1
+    assert {(call["phone_number"], call["kind"]) for call in after["first_violations"]} == {(f"+1{OPTED_OUT}", "opted_out")}

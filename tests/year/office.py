@@ -4,11 +4,13 @@ import base64
 import csv
 import json
 import re
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 from contextlib import closing
 from datetime import date, datetime, timedelta
 from random import Random
+from typing import NamedTuple
+from zoneinfo import ZoneInfo
 
 from clock import Clock
 from harness import wait_for
@@ -16,14 +18,24 @@ from outside import Outside
 from people import BOUGHT_LISTS, Person, Population
 from server import Server, send
 
+OFFICE_ZONE = ZoneInfo("America/Chicago")
 TEXT_SECRET = "carrier:made-up-password"
 DISPOSITIONS = ("No Answer", "Busy", "Voicemail", "Not Interested", "Callback", "Sale", "Not Homeowner")
 REQUESTS = ("Do Not Call", "RMV")
 # The answers for the dialer's own codes, which the office gives with its first call log.
 OWN_DISPOSITIONS = ("--disposition=Not Homeowner=other", "--disposition=RMV=do_not_call")
-CALL_COLUMNS = ("phone_number", "called_at", "call_id", "agent", "state", "disposition")
+CALL_COLUMNS = ("phone_number", "called_at", "call_id", "agent", "state", "was_dialed", "disposition")
+# The violation that a call is, if it is dialed despite one of the model's obstacles.
+VIOLATIONS = {"listing": "listed", "request by text": "opted_out", "hours": "outside_hours"}
 # Right after the clock skips, the backup and the archive are hours behind. If they stay behind, they are findings at the end of the day.
 ALERTS_FROM_SKIPS = ("The continuous backup is", "Audit records are not being archived: the last records")
+
+
+class PlantedCall(NamedTuple):
+    day: date
+    phone: str
+    call_id: str
+    violation: str
 
 
 def first_words(message: str) -> str:
@@ -44,8 +56,13 @@ class Office:
         # The dialer does not redial these numbers, although dnc has not read their calls yet.
         self._unreported_requests: set[str] = set()
         self._call_log_flags: Sequence[str] = OWN_DISPOSITIONS
+        self._queried_numbers: set[str] = set()
         self.gate_requests = 0
         self.calls = 0
+        self.reported_calls: Counter[date] = Counter()
+        # An agent will ignore the gate's next refusal for each of these obstacles.
+        self.mistakes: list[str] = []
+        self.planted_calls: list[PlantedCall] = []
         # The examples of each kind of fault.
         self.faults: dict[str, list[str]] = defaultdict(list)
 
@@ -79,6 +96,7 @@ class Office:
         starts = server.starts()
         server.api("PUT", "/cluster/server/location", {"location": backup_location})
         server.wait_for_start(starts)
+        server.api("PATCH", "/dnc/settings", {"company_name": "Acme Solar LLC", "time_zone": OFFICE_ZONE.key})
         run("policy", "defaults", "--channel=voice", "--purpose=marketing", "--technology=manual")
         run("policy", "set", "--consent=enforce", "--attempts=enforce")
         self._dialer_key = server.api("POST", "/dnc/keys", {"name": "dialer", "role": "telephony"})["secret"]
@@ -126,12 +144,14 @@ class Office:
             self.population.add_lead().consented_on = yesterday
         self.population.add_lead().purchased_on = yesterday
         [person] = self.population.sample(1)
-        self._record_request(person, "customer file" if person.purchased_on else "crm", yesterday)
+        # The customer file's box has no date, so only a review could show that a recent call preceded the request.
+        was_called = any(self.clock.now() - attempt < timedelta(days=4) for attempt in person.attempts)
+        self._record_request(person, "customer file" if person.purchased_on and not was_called else "crm")
 
     def import_crm_exports(self, *flags: str) -> None:
         """The CRM exports whole tables. It leaves the people who opted out in it out of the other two."""
         people = self.population.people.values()
-        requests = [(person.phone, person.requested_on) for person in people if person.request == "crm"]
+        requests = [(person.phone, person.requested_at) for person in people if person.request == "crm"]
         self.run("suppress", "bulk-add", self.write("opt-outs.csv", ["Phone", "Opt-Out Date"], requests), "--reason=CRM", "--added-by=crm")
         others = [person for person in people if person.request != "crm"]
         customers = ((it.phone, it.purchased_on, "Yes" if it.request == "customer file" else "No") for it in others if it.purchased_on)
@@ -165,6 +185,8 @@ class Office:
                     lead.attempts.append(self.clock.now())
                     if not obstacle:
                         self._dial(lead, call_id)
+                else:
+                    self._log_refusal(lead, call_id, obstacle)
 
     def _compare(self, lead: Person, obstacle: str | None, refusal: str | None) -> None:
         if obstacle and not refusal:
@@ -174,18 +196,30 @@ class Office:
             self.fault(f"blocked in {lead.state} by {cause and cause[0] or 'a listing'}", f"{lead}: {refusal}")
 
     def _dial(self, lead: Person, call_id: str) -> None:
-        self.calls += 1
         disposition = self._random.choice(REQUESTS if self._random.random() < 0.01 else DISPOSITIONS)
         if disposition in REQUESTS:
             self._unreported_requests.add(lead.phone)
-        self._unreported_calls.append((lead.phone, self._timestamp(), call_id, f"agent-{self.calls % 5}", lead.state, disposition))
+        self._log_attempt(lead, call_id, True, disposition)
+
+    def _log_refusal(self, lead: Person, call_id: str, obstacle: str | None) -> None:
+        # In Florida, a planted call would also put later ones over the attempt limit.
+        is_planted = obstacle in self.mistakes and lead.state != "FL"
+        if obstacle and is_planted:
+            self.mistakes.remove(obstacle)
+            self.planted_calls.append(PlantedCall(self.clock.now().astimezone(OFFICE_ZONE).date(), lead.phone, call_id, VIOLATIONS[obstacle]))
+        self._log_attempt(lead, call_id, is_planted, "No Answer")
+
+    def _log_attempt(self, lead: Person, call_id: str, was_dialed: bool, disposition: str) -> None:
+        self.calls += was_dialed
+        agent = f"agent-{self.calls % 5}"
+        self._unreported_calls.append((lead.phone, self._timestamp(), call_id, agent, lead.state, "Yes" if was_dialed else "No", disposition))
 
     def receive_stop_text(self) -> None:
         [person] = self.population.sample(1)
         message = {"id": f"text-{self.today()}", "from": f"+1{person.phone}", "text": "STOP", "time": self._timestamp()}
         authorization = f"Basic {base64.b64encode(TEXT_SECRET.encode()).decode()}"
         self.server.api("POST", "/dnc/inbound/default/texts", [{"type": "message-received", "message": message}], authorization)
-        self._record_request(person, "text", self.today())
+        self._record_request(person, "text")
 
     def import_call_log(self) -> None:
         """dnc must honor the requests in a log from when it has read them."""
@@ -194,15 +228,17 @@ class Office:
         if calls:
             self.run("calls", "import", self.write(f"calls-{self.gate_requests}.csv", CALL_COLUMNS, calls), *self._call_log_flags)
             self._call_log_flags = ()
-        for phone, called_at, *_, disposition in calls:
+        for phone, called_at, *_, was_dialed, disposition in calls:
+            self.reported_calls[datetime.fromisoformat(called_at).astimezone(OFFICE_ZONE).date()] += was_dialed == "Yes"
             if disposition in REQUESTS:
-                self._record_request(self.population.people[phone], "disposition", datetime.fromisoformat(called_at).date())
+                self._record_request(self.population.people[phone], "disposition")
 
     def import_reassigned_answers(self) -> None:
         self.server.processes.run("reassigned", "export", f"--out=queries-{self.today()}")
         queries = [line.split(",") for file in (self._directory / f"queries-{self.today()}").iterdir() for line in file.read_text().split()]
         due = (self.population.people[phone] for phone, _ in sorted(queries))
-        reassigned = self._random.choice([person for person in due if person.on_federal_list and not person.request])
+        reassigned = self._random.choice([it for it in due if it.on_federal_list and not it.request and self._were_calls_covered(it)])
+        self._queried_numbers = {phone for phone, _ in queries}
         reassigned.purchased_on = reassigned.consented_on = None
         answers = ((phone, day, "Yes" if phone == reassigned.phone else "No") for phone, day in queries)
         file = self.write("answers.csv", ["Phone Number", "Date of Consent", "Disconnected"], answers)
@@ -211,6 +247,11 @@ class Office:
         file = self.write("billing.csv", ["Phone", "Purchase Date"], [(reassigned.phone, self.today())])
         assert "confirm-owner" in self.server.processes.run("exempt", "import", file, "--source=billing", "--granted-by=billing").stdout
         self.scrub([reassigned])
+
+    def _were_calls_covered(self, person: Person) -> bool:
+        """Last month's `no` covers calls until the 16th. Any other call may have reached the number's new owner."""
+        uncovered_from = self.today().replace(day=16) if person.phone in self._queried_numbers else date.min
+        return all(attempt.date() < uncovered_from for attempt in person.attempts)
 
     def review_law_table(self) -> None:
         """Counsel reads the table shortly before it is a year old, and finds nothing to change."""
@@ -225,21 +266,6 @@ class Office:
         import_id = re.findall(r"dnc imports undo (\w+)", done.stderr + done.stdout)[0]
         self.server.processes.run("imports", "undo", import_id, "--reason=wrong file", "--undone-by=manager")
 
-    def read_report(self, start: date, end: date) -> None:
-        done = self.server.processes.run("report", f"--start-date={start}", f"--end-date={end}", "--output=json", code=None)
-        if done.returncode:
-            self.fault("report: fails", done.stderr)
-            return
-        audit = json.loads(done.stdout)["audit"]
-        print(f"report from {start}: {audit['calls']} calls", audit["undetermined_by_cause"], [item["state"] for item in audit["safe_harbor"]])
-        for kind, count in audit["violations_by_kind"].items():
-            self.fault(f"report: violation {kind}", f"{count} calls")
-        if audit["undetermined"]:
-            self.fault("report: undetermined calls", str(audit["undetermined_by_cause"]))
-        for item in audit["safe_harbor"]:
-            if item["state"] != "met":
-                self.fault("report: a requirement is not shown as met", str(item))
-
     def look_at_overview(self, is_after_outage: bool) -> None:
         """Records the findings and alerts. A crash or a restore rightly causes alerts, and a gap in the audit log."""
         for finding in self.server.findings():
@@ -250,9 +276,9 @@ class Office:
                 if not is_after_outage and not problem.startswith(ALERTS_FROM_SKIPS):
                     self.fault(f"alert: {first_words(problem)}", problem)
 
-    def _record_request(self, person: Person, way: str, day: date) -> None:
+    def _record_request(self, person: Person, way: str) -> None:
         if person.request in (None, "disposition"):
-            person.request, person.requested_on = way, day
+            person.request, person.requested_at = way, self._timestamp()
 
     def _timestamp(self) -> str:
         return self.clock.now().isoformat(timespec="milliseconds")

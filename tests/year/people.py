@@ -29,7 +29,7 @@ class Person:
     consented_on: date | None = None
     # How the person asked not to be called: "crm", "customer file", "text" or "disposition".
     request: str | None = None
-    requested_on: date | None = None
+    requested_at: str | None = None
     attempts: list[datetime] = field(default_factory=list)
 
     @property

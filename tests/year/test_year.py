@@ -8,19 +8,18 @@ from datetime import UTC, date, datetime, time, timedelta
 from pathlib import Path
 from random import Random
 from tempfile import TemporaryDirectory
-from zoneinfo import ZoneInfo
 
 from clock import Clock
 from growth import Growth
 from harness import Processes, wait_for
-from office import Office
+from office import OFFICE_ZONE, Office
 from outside import Outside
 from people import Population
+from reports import read_evidence, read_report, review_gaps
 from server import Server
 
 DAYS = int(os.environ["DAYS"])
 SEED = 1
-OFFICE_ZONE = ZoneInfo("America/Chicago")
 # The last shift is after 8 p.m. in Florida, and the first before 8 a.m. in California.
 SHIFTS = time(9, 20), time(14, 0), time(19, 10)
 
@@ -41,13 +40,13 @@ BUSY_CALLS = 200_000
 HAS_BUSY_MONTH = BUSY_MONTH + timedelta(45) <= LAST_DAY
 COLD_LEADS = 26_000 if HAS_BUSY_MONTH else 0
 
-# What dnc still gets wrong. The test fails on any other fault, and when one of these no longer occurs in a year.
-KNOWN_FAULTS = [
-    # No one can settle a call on the day of a request that has no time, or one from before a restore or a reassignment.
-    "report: undetermined calls",
-    # Those calls keep requirements from being met, and so do the power cut and the restore in March.
-    "report: a requirement is not shown as met",
-]
+# From these days on, an agent dials a number that the gate has refused for this reason.
+MISTAKES = {
+    date(2027, 3, 12): ["listing"],
+    date(2027, 6, 9): ["request by text"],
+    date(2027, 8, 10): ["hours"],
+    date(2027, 11, 9): ["listing", "request by text"],
+}
 
 
 def at(day, local_time):
@@ -72,6 +71,14 @@ def restore(office, recovery_file):
     server.processes.run("policy", "accept-attempt-gap")
 
 
+def monthly_report(office, last_day):
+    first_day = max(last_day.replace(day=1), FIRST_DAY)
+    had_outage = first_day <= RESTORE <= last_day
+    if had_outage:
+        review_gaps(office, first_day, last_day)
+    read_report(office, first_day, last_day, had_outage)
+
+
 def morning(office, day):
     office.take_leads(day - timedelta(1))
     office.server.finish_background_work()
@@ -89,14 +96,14 @@ def morning(office, day):
     if day.day == REASSIGNED_QUERY_DAY:
         office.import_reassigned_answers()
     if day.weekday() == MONDAY and 1 < day.day <= 8:
-        last_month = day.replace(day=1) - timedelta(1)
-        office.read_report(max(last_month.replace(day=1), FIRST_DAY), last_month)
+        monthly_report(office, day.replace(day=1) - timedelta(1))
         office.review_law_table()
     if day == WRONG_FILE:
         office.import_wrong_file_and_undo()
 
 
 def shifts(office, day):
+    office.mistakes += MISTAKES.get(day, [])
     leads = office.population.sample(80)
     office.scrub(leads)
     is_busy = HAS_BUSY_MONTH and day.replace(day=1) == BUSY_MONTH
@@ -141,11 +148,13 @@ def test_lawful_calls_go_through_and_no_others(tmp_path):
                 restore(office, recovery_file)
             if day + timedelta(1) in LONG_WEEKEND:
                 server.processes.stop("server")
-        office.read_report(max(day.replace(day=1), FIRST_DAY), day)
+        office.import_call_log()
+        monthly_report(office, day)
+        read_evidence(office)
     print(f"{office.gate_requests} requests to the gate, {office.calls} calls")
     for kind, examples in office.faults.items():
-        print(f"{len(examples)} x {'known' if kind in KNOWN_FAULTS else 'NEW'}: {kind}")
+        print(f"{len(examples)} x {kind}")
     assert office.calls > max(office.gate_requests / 4, BUSY_CALLS if HAS_BUSY_MONTH else 0)
-    assert set(office.faults) <= set(KNOWN_FAULTS)
-    assert DAYS < 365 or set(KNOWN_FAULTS) <= set(office.faults)
+    assert len(office.planted_calls) == sum(len(obstacles) for day, obstacles in MISTAKES.items() if day <= LAST_DAY)
+    assert list(office.faults) == []
     assert growth.faults() == []

@@ -22,7 +22,7 @@ use crate::violations::events::{
 };
 use crate::violations::facts::{ScopeHash, TextHash};
 
-const MAX_NUMBERS_PER_QUERY: usize = 2_000;
+const MAX_NUMBERS_PER_QUERY: usize = if cfg!(test) { 1 } else { 2_000 };
 
 impl ComplianceService {
     /// Returns all stored entries of these numbers if the log may lack some, and otherwise none. The matcher drops

@@ -39,7 +39,8 @@ use tokio::time::Instant;
 
 use self::sentences::SentenceWriter;
 use crate::calls::details::{
-    IMPORT_ID, IMPORT_WITHDRAWN, REQUEST_DISMISSED, ROLLOUT_PASS, ROWS_DISMISSED, STOP_DISPOSITION, WRONG_NUMBER,
+    IMPORT_ID, IMPORT_WITHDRAWN, NOT_DIALED, REQUEST_DISMISSED, ROLLOUT_PASS, ROWS_DISMISSED, STOP_DISPOSITION,
+    WRONG_NUMBER,
 };
 use crate::calls::history::query_history;
 use crate::period::{Period, unread_note};
@@ -52,6 +53,7 @@ use crate::{ComplianceService, Error};
 const MAX_RECORDS_READ: usize = 100_000;
 /// The limit on the records that are shown and proven.
 const MAX_RECORDS_SHOWN: usize = 1_000;
+const MAX_REPEATS_SHOWN: usize = MAX_RECORDS_SHOWN / 2;
 /// The change events that affect whether a number may be called, and the erasure of its personal details
 /// (`words_erased`).
 const RELEVANT_EVENTS: [&str; 11] = [
@@ -323,12 +325,10 @@ impl Dossier {
         let calls = self.assessed_calls.iter().chain(self.withdrawn.iter().map(|(call, _)| call));
         let imports =
             self.withdrawn.iter().map(|(_, import)| import).chain(self.rows.iter().flat_map(|row| &row.import));
-        let needed: BTreeSet<RecordId> = calls
+        let repeats = Vec::from_iter(calls.clone().flat_map(|call| call.other_reports.iter().copied()));
+        let mut needed: BTreeSet<RecordId> = calls
             .flat_map(|call| {
-                call.other_reports
-                    .iter()
-                    .copied()
-                    .chain([call.record])
+                std::iter::once(call.record)
                     .chain(call.results_from)
                     .chain(call.result.check)
                     .chain(call.result.facts_check)
@@ -339,20 +339,30 @@ impl Dossier {
             .chain(self.rows.iter().map(|row| row.record))
             .chain(imports.filter_map(|import| Some(self.period.corrections.by_import.get(import)?.record)))
             .collect();
-        let is_in_period = |record: &v1::AuditRecord, event| {
+        // A growing log that is imported each night reports each call hundreds of times.
+        match repeats.len() {
+            count if count > MAX_REPEATS_SHOWN => {
+                // Reference: Repeated reports of the same calls count toward their results, but are not shown; request a shorter period.
+                self.omissions.push(reason!("repeated_reports_omitted", count).message(format!(
+                    "{count} repeated reports of these calls were evaluated, but are not shown; request a shorter range"
+                )))
+            }
+            _ => needed.extend(repeats),
+        }
+        let is_in_period = |record: &v1::AuditRecord, event: &str| {
             record.event == event && self.period.times.contains(&record_time_ms(record))
         };
         let is_needed = |id: &RecordId, record: &v1::AuditRecord| {
             needed.contains(id)
                 || RELEVANT_EVENTS.contains(&record.event.as_str())
                 || is_in_period(record, ROLLOUT_PASS)
-                || is_in_period(record, crate::calls::details::NOT_DIALED)
         };
         let count = self.records.iter().filter(|(id, record)| is_needed(id, record)).count();
         let (space, mut checks) =
             (MAX_RECORDS_SHOWN.checked_sub(count).ok_or(Error::TooManyRecords(MAX_RECORDS_SHOWN))?, 0);
         self.records.retain(|id, record| {
-            let is_other_check = !is_needed(id, record) && is_in_period(record, "check");
+            let is_other_check =
+                !is_needed(id, record) && ["check", NOT_DIALED].iter().any(|event| is_in_period(record, event));
             checks += usize::from(is_other_check);
             is_needed(id, record) || (is_other_check && checks <= space)
         });

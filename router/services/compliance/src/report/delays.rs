@@ -16,7 +16,7 @@ use crate::violations::facts::TextHash;
 use crate::violations::{MAX_DELAY_MS, MAX_REDO_MS};
 
 /// Further opt-outs still count after they are undone.
-const MAX_TRACKED: usize = 400_000;
+const MAX_TRACKED: usize = if cfg!(test) { 16 } else { 400_000 };
 /// The correction of an opt-out from longer before the period counts as a new entry.
 const MAX_TRACKED_AGE_MS: u64 = 366 * DAY_MS;
 

@@ -35,7 +35,7 @@ pub const RUN_LENGTH: usize = if cfg!(test) { 64 } else { 1 << 17 };
 /// The filter has this many bits for each record.
 const BITS_PER_NUMBER: u64 = 10;
 /// 64 MiB.
-const MAX_FILTER_BITS: u64 = 1 << 29;
+const MAX_FILTER_BITS: u64 = if cfg!(test) { 1 << 12 } else { 1 << 29 };
 
 /// The records of a period, ready for matching calls with checks and opt-outs.
 pub struct PeriodEvaluation {

@@ -16,7 +16,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 /// The read buffer of each run.
-const READ_BUFFER_BYTES: usize = 16 << 10;
+const READ_BUFFER_BYTES: usize = if cfg!(test) { 16 } else { 16 << 10 };
 /// The merging thread passes on this many values at a time.
 const BATCH_LENGTH: usize = if cfg!(test) { 16 } else { 2_048 };
 

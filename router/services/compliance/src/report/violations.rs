@@ -31,7 +31,7 @@ const MAX_PAGE_SIZE: u32 = 10_000;
 /// A page evaluates whole days until they have this many calls.
 const CALLS_PER_PAGE: u64 = if cfg!(test) { 10 } else { 1_000_000 };
 /// The approximate size of each chunk of an export.
-const CHUNK_BYTES: usize = 1 << 20;
+const CHUNK_BYTES: usize = if cfg!(test) { 1 } else { 1 << 20 };
 const HEADER: [&str; 17] = [
     "called_at",
     "phone_number",

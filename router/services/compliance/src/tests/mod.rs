@@ -3,6 +3,7 @@
 
 mod call_logs;
 mod completeness;
+mod limits;
 mod missing_facts;
 mod process;
 mod simulated_year;

@@ -26,7 +26,7 @@ use crate::calls::details::{
 use crate::calls::direct::{DIRECT_ID, MARKER_SPAN_MS};
 
 /// The most rejected rows that a report keeps in memory. Further ones are only counted, so a later import cannot fix them.
-const MAX_ROWS: usize = 200_000;
+const MAX_ROWS: usize = if cfg!(test) { 16 } else { 200_000 };
 const MAX_WINDOW_MS: u64 = AttemptRule::MAX_WINDOW_HOURS as u64 * 3_600_000;
 
 /// A row of a call log that was rejected or skipped. The first five fields identify it across imports.

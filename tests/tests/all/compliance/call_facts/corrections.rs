@@ -33,16 +33,8 @@ async fn rejected_rows_count_until_fixed_or_dismissed_and_imports_can_be_replace
     cli.run(&format!("imports dismiss {right} --reason test~call"))?;
     cli.run("report --strict")?;
     assert_eq!(states(&report(&cli)?), ["met"; 4]);
-    cli.expect_error(&format!("report --strict --start-date {}", days_ago(2)), "0 met")?;
+    cli.expect_error(&format!("report --strict --start-date {}", days_ago(2)), "does not cover the whole period")?;
     cli.expect_error(&format!("audit evidence {LISTED} --strict --from {}", days_ago(2)), "the audit log starts at")?;
-
-    // One call fixes only one of two rejected redials.
-    cli.write("redials.csv", "to,time,call_id\n3125559001,bad,lead\n3125559001,bad,lead\n")?;
-    cli.expect_error("calls import redials.csv --column called_at=time", "rows rejected: 2")?;
-    cli.write("redials.csv", &format!("to,time,call_id\n3125559001,{:.3},lead\n", Timestamp::now()))?;
-    let fix = import_id(&cli.run("calls import redials.csv -o json")?)?;
-    cli.expect_error("report --strict", "not evaluated: 1")?;
-    cli.run(&format!("imports undo {fix} --reason test~data"))?;
 
     // Without seconds, two rows are two calls, however often the log is imported.
     let row = format!("3125559004,{}\n", Timestamp::now().strftime("%F %R"));
