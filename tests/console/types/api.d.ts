@@ -36,6 +36,7 @@ declare namespace Api {
     'GET /api/v1/dnc/registries/{id}': Registry;
     'GET /api/v1/dnc/registries/{id}/syncs': Syncs;
     'GET /api/v1/dnc/reports/compliance': ComplianceReport;
+    'GET /api/v1/dnc/reports/policy-document': PolicyDocument;
     'GET /api/v1/dnc/reports/violations': CallViolations;
     'GET /api/v1/dnc/reviews': Reviews;
     'GET /api/v1/dnc/rollout': Rollout;
@@ -76,6 +77,7 @@ declare namespace Api {
     'POST /api/v1/dnc/registries/{id}/rollback': Activated;
     'POST /api/v1/dnc/registries/{id}/sync': StartedSync;
     'POST /api/v1/dnc/registries/{id}/versions/{version}/activate': Activated;
+    'POST /api/v1/dnc/reports/reviews': ReviewFindingsResponse;
     'POST /api/v1/dnc/reviews/confirm': ResolvedReviews;
     'POST /api/v1/dnc/reviews/dismiss': ResolvedReviews;
     'POST /api/v1/dnc/scrub': ScrubPreview;
@@ -99,6 +101,7 @@ declare namespace Api {
     'PUT /api/v1/cluster/server/location': ServerStorage;
     'PUT /api/v1/dnc/layouts/{name}': SavedLayout;
     'PUT /api/v1/dnc/registries/{id}/ftc': FtcConnection;
+    'PUT /api/v1/dnc/reports/policy-document': PolicyDocument;
     'PUT /api/v1/dnc/rollout/{name}': RegistryStage;
   }
   type Problem = ImportFaults & {
@@ -380,6 +383,14 @@ declare namespace Api {
     unknown_rate?: number | null;
     violations_found: number;
   }
+  interface PolicyDocument {
+    content?: string;
+    date: string;
+    file_name: string;
+    sha256: string;
+    stored_at: string;
+    stored_by: string;
+  }
   interface CallViolations {
     cursor: string | null;
     diagnostics?: Array<Diagnostic>;
@@ -416,6 +427,7 @@ declare namespace Api {
     rollout: Record<string, string>;
     suspended: string | null;
     tenant: string;
+    time_zone?: string;
   }
   interface Suppressions {
     cursor: string | null;
@@ -623,6 +635,9 @@ declare namespace Api {
     registry: string;
     status: string;
     sync_id?: string | null;
+  }
+  interface ReviewFindingsResponse {
+    reviewed: number;
   }
   interface ResolvedReviews {
     phone_number: string;
@@ -900,6 +915,7 @@ declare namespace Api {
     called_at: string;
     reasons: Array<string>;
     result: string;
+    review?: string;
     warnings: Array<string>;
   }
   interface AuditRecord {
@@ -1049,6 +1065,7 @@ declare namespace Api {
     amendments: number;
     call_logs?: Array<CallLogStatus>;
     calls: number;
+    calls_covered_by_scrub?: number;
     calls_with_assumptions?: number;
     calls_with_conflicts?: number;
     calls_without_address: number;
@@ -1056,6 +1073,7 @@ declare namespace Api {
     checks: number;
     clear: number;
     complete: boolean;
+    days?: Array<CallDay>;
     diagnostic?: Diagnostic | null;
     diagnostics?: Array<Diagnostic>;
     erased_checks: number;
@@ -1071,15 +1089,22 @@ declare namespace Api {
     log_started_at?: string;
     missing_fields: Array<MissingField>;
     not_assessed: Array<string>;
+    not_dialed?: number;
     note: string;
     omissions: Array<string>;
     open_requests?: Array<OpenRequest>;
     opt_outs?: OptOutReport | null;
     policy_breaches?: number;
+    policy_document?: PolicyDocument | null;
     policy_warnings: Record<string, number>;
+    proposed_reviews?: number;
+    record_gaps?: Array<RecordGap>;
+    reviews?: Array<FindingReview>;
     rollout_passes?: number;
+    rules?: Array<RuleResult>;
     safe_harbor: Array<Safeguard>;
     syncs: Array<ReportedSync>;
+    time_zone?: string;
     undetermined: number;
     undetermined_by_cause: Record<string, number>;
     unknown: number;
@@ -1140,10 +1165,16 @@ declare namespace Api {
     called_at: string;
     campaign?: string;
     check_record: string | null;
+    finding_id?: string;
     kind: string;
     kinds?: Array<string>;
+    local_time?: string;
     phone_number: string;
+    proposal?: string;
+    proposal_record?: string;
     reasons: Array<string>;
+    review?: FindingReview | null;
+    rule?: string;
     verdict: string;
   }
   interface Review {
@@ -1425,6 +1456,12 @@ declare namespace Api {
     withdrawn_calls: number;
     withdrawn_violations: number;
   }
+  interface CallDay {
+    calls: number;
+    date: string;
+    undetermined: number;
+    violations: number;
+  }
   interface AuditGap {
     cause: string;
     from: string;
@@ -1462,9 +1499,37 @@ declare namespace Api {
     not_entered?: number;
     removed: number;
   }
+  interface RecordGap {
+    finding_id: string;
+    kind: string;
+    message: string;
+    needs_review: boolean;
+    review?: FindingReview | null;
+  }
+  interface FindingReview {
+    findings?: number;
+    reason: string;
+    record: string;
+    reference: string;
+    reopened?: boolean;
+    result: string;
+    reviewed_at: string;
+    reviewed_by: string;
+  }
+  interface RuleResult {
+    broken: number;
+    calls: number;
+    explained: number;
+    policy: string;
+    possibly_broken: number;
+  }
   interface Safeguard {
     evidence: string;
+    exceptions?: Array<SafeguardException>;
+    obstacles?: Array<string>;
+    process?: string;
     requirement: string;
+    result?: string;
     state: string;
   }
   type Everything = "everything";
@@ -1520,6 +1585,13 @@ declare namespace Api {
     phone_number: string;
   }
   type Area = string;
+  interface SafeguardException {
+    confirmed: number;
+    count: number;
+    explained: number;
+    kind: string;
+    label: string;
+  }
   type All = "all";
   type SomeAreas = Array<Area>;
 }
