@@ -281,4 +281,6 @@ class Office:
             person.request, person.requested_at = way, self._timestamp()
 
     def _timestamp(self) -> str:
-        return self.clock.now().isoformat(timespec="milliseconds")
+        """A time without milliseconds would stand for its whole second, in which a simulated shift has many events."""
+        now = self.clock.now()
+        return now.replace(microsecond=max(now.microsecond, 1_000)).isoformat(timespec="milliseconds")

@@ -46,15 +46,18 @@ pub struct ReportPeriod {
     pub default_start: bool,
 }
 
+/// Empty if the company has none.
+pub async fn company_time_zone(client: &Client) -> Result<String> {
+    let settings = or_default_if_unimplemented(client.get_tenant_settings().await);
+    Ok(settings.user_context("failed to read the company's time zone")?.time_zone)
+}
+
 impl PeriodArgs {
     /// Applies the defaults, with the tenant's time zone.
     pub async fn resolve(&self, client: &Client) -> Result<ReportPeriod> {
         let time_zone = match &self.time_zone {
             Some(name) => name.clone(),
-            None => {
-                let settings = or_default_if_unimplemented(client.get_tenant_settings().await);
-                settings.user_context("failed to read the company's time zone")?.time_zone
-            }
+            None => company_time_zone(client).await?,
         };
         self.in_zone(time_zone)
     }
@@ -162,8 +165,12 @@ fn print_report(report: &ComplianceReport) -> Result<()> {
             "{}\n",
             [report_page::summary(audit), report_page::notes(audit)].concat().join("\n")
         ))?;
-        if audit.proposed_reviews > 0 {
-            output::line("To review the calls that may be explained: dnc calls review --proposed\n")?;
+        if let Some(period) = report.period.as_ref().filter(|_| audit.proposed_reviews > 0) {
+            output::line(format_args!(
+                "To review the calls that may be explained: dnc calls review --proposed --start-date {} --end-date {} \
+                 --explained --reason TEXT --reference TEXT --reviewed-by NAME\n",
+                period.start_date, period.end_date
+            ))?;
         }
         if !audit.policy_warnings.is_empty() {
             output::line("To list the policy warnings: dnc calls violations --policy-warnings\n")?;

@@ -86,8 +86,8 @@ export const VIOLATIONS = {
 
 /** Why a call is undetermined. @type {Record<string, string>} */
 export const UNDETERMINED = {
-  list_deleted: 'The list of that time was deleted',
-  before_history: 'The lists of that time are not on record',
+  list_deleted: 'The list of that time is no longer stored',
+  before_history: 'The settings of that time are not on record',
   unavailable: 'A server was unavailable: upload the call again',
   not_recorded: 'Reported before verdicts were stored',
   wrong_clock: 'The clock was wrong',

@@ -24,9 +24,9 @@ pub struct EvidenceArgs {
     /// End date (inclusive) or time (default: now).
     #[arg(long, value_name = "TIME")]
     until: Option<String>,
-    /// The consumer's time zone, such as America/Chicago.
-    #[arg(long, value_name = "ZONE", default_value = "UTC")]
-    time_zone: String,
+    /// The consumer's time zone, such as America/Chicago (default: the company's, or else UTC).
+    #[arg(long, value_name = "ZONE")]
+    time_zone: Option<String>,
     /// Directory for the two files: evidence-NUMBER.html and evidence-NUMBER.proof.json. They replace earlier ones.
     #[arg(long, value_name = "DIR", default_value = ".")]
     out: PathBuf,
@@ -41,7 +41,11 @@ impl EvidenceArgs {
     pub async fn run(self) -> Result<()> {
         let digits = PhoneNumber::parse(&self.number).map(PhoneNumber::to_u64).unwrap_or_default();
         let (from, until) = (self.from.unwrap_or_default(), self.until.unwrap_or_default());
-        let request = EvidenceRequest { phone_number: self.number, from, until, time_zone: self.time_zone };
+        let time_zone = match self.time_zone {
+            Some(name) => name,
+            None => crate::report::company_time_zone(&crate::connect(&self.client_args)?).await?,
+        };
+        let request = EvidenceRequest { phone_number: self.number, from, until, time_zone };
         let send = async |client: &Client| client.evidence(request).await;
         let evidence = call(&self.client_args, "failed to collect the evidence", send).await?;
         let omissions = OmissionWarnings::default();

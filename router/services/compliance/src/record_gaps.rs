@@ -1,11 +1,17 @@
 //! What the records of a period lack, as findings that a person can review.
 
-use dnc_audit::convert::millis;
+use std::collections::BTreeSet;
+
+use dnc_audit::convert::{comma_list, millis};
 use dnc_clock::{DAY_MS, format_rfc3339, utc_date};
 use dnc_proof::entry::{Gap, GapCause};
 use dnc_proto::v1;
 
+use crate::period::is_restore;
 use crate::violations::review::{FindingId, Review, ReviewResult};
+
+/// The kind of a gap of calls that are in no call log.
+pub const UNREPORTED: &str = "unreported";
 
 /// The records that may be missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -14,6 +20,10 @@ pub enum MissingRecords {
     Checks,
     /// Opt-outs from after the period, which may be dated before its calls.
     LaterOptOuts,
+    /// Calls that were cleared, and are in no call log. If that log is not due yet, no result depends on it.
+    Calls {
+        is_due: bool,
+    },
     Any,
     /// None are missing, but this many opt-outs were entered late.
     Late(u64),
@@ -30,6 +40,10 @@ pub struct RecordGap {
     pub review: Option<Review>,
 }
 
+fn format_second(ms: u64) -> String {
+    format_rfc3339(ms / 1_000 * 1_000)
+}
+
 impl RecordGap {
     /// `identity` must be the same in every period.
     fn new(at_ms: u64, identity: &str, kind: &'static str, missing: MissingRecords, message: String) -> Self {
@@ -44,12 +58,23 @@ impl RecordGap {
             GapCause::Lost => MissingRecords::Any,
         };
         let identity = format!("{} {} {}", gap.run, millis(gap.from), gap.records_before);
-        Self::new(millis(gap.until.unwrap_or(gap.from)), &identity, gap.cause.as_str(), missing, gap.to_string())
+        let times = [gap.from, gap.until.unwrap_or(gap.from)].map(millis);
+        let [from, until] = times.map(format_second);
+        let message = match gap.cause {
+            GapCause::Silent => {
+                format!("a server stopped abruptly at {from}, so its last records of scrubs may be missing")
+            }
+            _ if is_restore(gap) => {
+                format!("the system was restored from a backup, so records from {from} to {until} may be missing")
+            }
+            _ => gap.to_string(),
+        };
+        Self::new(times[1], &identity, gap.cause.as_str(), missing, message)
     }
 
     pub fn closed_log([from_ms, until_ms]: [u64; 2], is_after_period: bool) -> Self {
         let missing = if is_after_period { MissingRecords::LaterOptOuts } else { MissingRecords::Any };
-        let [from, until] = [from_ms, until_ms].map(|ms| format_rfc3339(ms / 1_000 * 1_000));
+        let [from, until] = [from_ms, until_ms].map(format_second);
         Self::new(until_ms, &from, "closed", missing, format!("the audit log was closed from {from} to {until}"))
     }
 
@@ -59,10 +84,21 @@ impl RecordGap {
         Self::new(log_start_ms, &count.to_string(), "erased", MissingRecords::Any, message)
     }
 
-    pub fn late_opt_outs(count: u64, last_added_ms: u64) -> Self {
+    pub fn unreported_calls(checks: u64, last_check_ms: u64, is_due: bool) -> Self {
         let message = format!(
-            "opt-outs were entered on {} (UTC), more than 14 days after their requests: {count}",
-            utc_date(last_added_ms)
+            "calls were cleared in the hours up to {}, but no call log has those hours: {checks}",
+            format_second(last_check_ms)
+        );
+        let (day, missing) = ((last_check_ms / DAY_MS).to_string(), MissingRecords::Calls { is_due });
+        Self { last_change_ms: last_check_ms, ..Self::new(last_check_ms, &day, UNREPORTED, missing, message) }
+    }
+
+    /// `examples` are some of their numbers.
+    pub fn late_opt_outs(count: u64, last_added_ms: u64, examples: &BTreeSet<u64>) -> Self {
+        let message = format!(
+            "opt-outs were entered on {} (UTC), more than 14 days after their requests: {count}, such as {}",
+            utc_date(last_added_ms),
+            comma_list(examples.iter().map(|number| format!("+{number}")))
         );
         let day = (last_added_ms / DAY_MS).to_string();
         let gap = Self::new(last_added_ms, &day, "late_opt_outs", MissingRecords::Late(count), message);
@@ -73,6 +109,7 @@ impl RecordGap {
         match self.missing {
             MissingRecords::Checks => "A crash or an overload lost some records of scrubs",
             MissingRecords::Late(_) => "Opt-outs entered more than 14 days late",
+            MissingRecords::Calls { .. } => "Days whose call log is missing",
             _ if self.kind == "erased" => "Records erased on request",
             MissingRecords::LaterOptOuts => "A later gap in the audit log",
             MissingRecords::Any => "A gap in the audit log",

@@ -98,7 +98,7 @@ async fn closure_blocks_checks_but_not_scrubs_and_appears_in_report() -> Result<
         &format!("phone,called_at\n{MOBILE},{before_enforcement:.3}\n{LANDLINE},{:.3}\n", jiff::Timestamp::now()),
     )?;
     cli.run("calls import calls.csv")?;
-    cli.expect_output("report", "Calls outside the calling hours: 2,")?;
+    cli.expect_output("report -o json", r#"{"policy":"hours","calls":2,"broken":2,"#)?;
     let violations = cli.expect_output("calls violations -", &format!("{LANDLINE},outside_hours"))?;
     ensure!(!violations.contains(MOBILE), "a call before enforcement is not a violation: {violations}");
     cli.expect_output("calls violations - --policy-warnings", &format!("{MOBILE},policy_warning,CLEAR,outside_hours"))?;

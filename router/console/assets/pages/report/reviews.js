@@ -10,7 +10,7 @@ import { sentence } from '../../words.js';
 
 /** @type {Record<string, string>} */
 const PROPOSALS = {
-  exemption_imported_later: 'A consent or purchase dated before the call was imported later',
+  exemption_imported_later: 'A consent or purchase dated before the call was entered after the call or its check',
   opt_out_undone: 'Its opt-out was undone as a mistake',
 };
 

@@ -62,8 +62,11 @@ pub fn event_outcome(event: &JournalEvent, tenant: TenantId, catalog: &Catalog) 
             .with("open_contract", or_empty((exemption.relationship() == Some(Relationship::Contract)).then_some(true)))
             .with("expires_at", or_empty(exemption.expires_ms.map(format_rfc3339)))
             .with("granted_by", granted_by)
+            .with("granted_in_import", or_empty(exemption.import))
             .with("proof_sha256", proof_sha256),
-        JournalEvent::ExemptionEnded(removal) => removal_outcome(EXEMPTION_ENDED, removal),
+        JournalEvent::ExemptionEnded(removal) => {
+            removal_outcome(EXEMPTION_ENDED, removal).with(UNDONE, or_empty(removal.is_undone().then_some(true)))
+        }
         JournalEvent::Refused { date, brand, is_do_not_call, recorded_by, renewed_ms } => {
             RecordOutcome::new(CONSENT_REFUSED)
                 .with(DO_NOT_CALL, or_empty(is_do_not_call.then_some(true)))

@@ -119,6 +119,7 @@ impl ComplianceService {
             let dir = convert::archive_dir(&snapshot.catalog, Some(tenant))?;
             let (log, behind) = self.audit.prepare_read(&dir, "evidence", Instant::now() + CATCH_UP_TIMEOUT).await?;
             let mut period = self.start_period((&log, behind), &dir, times, chosen_start_ms).await?;
+            period.corrections.kept_number = Some(number.to_u64());
             let mut reader = EventReader::new(&snapshot.catalog, period.times.clone());
             let (mut events, records) = self.read_number(&log, &dir, number, &mut period, &mut reader).await?;
             events.extend(self.unlogged_events(tenant, &period, [number.to_u64()]).await?);

@@ -1,6 +1,6 @@
 //! How long opt-outs took from the consumer's request to their entry.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use dnc_audit::convert::{OPT_OUT_ADDED, OPT_OUT_REMOVED, UNDONE, detail_ms};
@@ -17,19 +17,29 @@ use crate::violations::{MAX_DELAY_MS, MAX_REDO_MS};
 
 /// Further opt-outs still count after they are undone.
 const MAX_TRACKED: usize = if cfg!(test) { 16 } else { 400_000 };
+const MAX_EXAMPLES: usize = 5;
 /// The correction of an opt-out from longer before the period counts as a new entry.
 const MAX_TRACKED_AGE_MS: u64 = 366 * DAY_MS;
 
 /// The delays of the opt-outs that were entered in a period, or were waiting to be entered.
 #[derive(Default)]
 pub struct EntryDelays {
-    by_entry: HashMap<TextHash, Delay>,
+    /// Each delay with its phone number.
+    by_entry: HashMap<TextHash, (u64, Delay)>,
     /// By phone number.
     latest: HashMap<u64, Entry>,
     longest_ms: u64,
-    /// By the UTC day of their entry, the count of the late ones and the time of the last.
-    late: BTreeMap<u64, (u64, u64)>,
+    /// By the UTC day of their entry.
+    late: BTreeMap<u64, LateOptOuts>,
     migrated: u64,
+}
+
+#[derive(Default)]
+struct LateOptOuts {
+    count: u64,
+    last_ms: u64,
+    /// The lowest numbers.
+    examples: BTreeSet<u64>,
 }
 
 enum Delay {
@@ -43,8 +53,9 @@ struct Entry {
     id: TextHash,
     scope: TextHash,
     added_ms: u64,
-    /// 0 unless it was undone.
-    undone_ms: u64,
+    /// When it expires, or was removed or undone.
+    end_ms: u64,
+    is_undone: bool,
 }
 
 /// The delay of an opt-out that concerns the period.
@@ -63,18 +74,21 @@ impl EntryDelays {
         for head in records.heads() {
             for (number, index) in head.rows.map(|row| records.row(row)) {
                 let (id, outcome) = (TextHash::new(head.id), &outcomes[index]);
-                if outcome.event == OPT_OUT_REMOVED && !outcome.detail(UNDONE).is_empty() {
-                    self.by_entry.remove(&id);
-                    self.latest
-                        .get_mut(&number)
-                        .filter(|entry| entry.id == id)
-                        .into_iter()
-                        .for_each(|entry| entry.undone_ms = head.at_ms);
+                if outcome.event == OPT_OUT_REMOVED {
+                    let is_undone = !outcome.detail(UNDONE).is_empty();
+                    if is_undone {
+                        self.by_entry.remove(&id);
+                    }
+                    if let Some(entry) = self.latest.get_mut(&number).filter(|entry| entry.id == id) {
+                        (entry.end_ms, entry.is_undone) = (head.at_ms, is_undone);
+                    }
                 } else if outcome.event == OPT_OUT_ADDED
                     && let Some(added_ms) = detail_ms(outcome, "added_at")
                 {
                     let scope = TextHash::new(outcome.detail("scope"));
-                    let added_ms = self.first_added_ms(number, Entry { id, scope, added_ms, undone_ms: 0 }, times);
+                    let end_ms = detail_ms(outcome, "expires_at").unwrap_or(u64::MAX);
+                    let entry = Entry { id, scope, added_ms, end_ms, is_undone: false };
+                    let added_ms = self.first_added_ms(number, entry, times);
                     let delay = detail_ms(outcome, "requested_at").and_then(|requested_ms| {
                         match period.coverage.is_migrated(requested_ms) {
                             true => times.contains(&added_ms).then_some(Delay::Migrated),
@@ -82,8 +96,10 @@ impl EntryDelays {
                         }
                     });
                     match delay {
-                        Some(delay) if self.by_entry.len() < MAX_TRACKED => _ = self.by_entry.insert(id, delay),
-                        Some(delay) => self.count(delay),
+                        Some(delay) if self.by_entry.len() < MAX_TRACKED => {
+                            _ = self.by_entry.insert(id, (number, delay))
+                        }
+                        Some(delay) => self.count(number, delay),
                         None => {}
                     }
                 }
@@ -91,23 +107,30 @@ impl EntryDelays {
         }
     }
 
-    /// Remembers an entry. If it corrects one that was just undone, returns the time of that one.
+    /// Remembers an entry. If another one is active or was just undone, returns the time of that one.
     fn first_added_ms(&mut self, number: u64, new: Entry, times: &RangeInclusive<u64>) -> u64 {
-        let is_redone = |old: &&Entry| old.scope == new.scope && old.undone_ms.abs_diff(new.added_ms) <= MAX_REDO_MS;
-        let added_ms = self.latest.get(&number).filter(is_redone).map_or(new.added_ms, |old| old.added_ms);
+        let is_continued = |old: &&Entry| {
+            old.scope == new.scope && new.added_ms < old.end_ms + if old.is_undone { MAX_REDO_MS } else { 0 }
+        };
+        let added_ms =
+            self.latest.get(&number).filter(is_continued).map_or(new.added_ms, |old| old.added_ms.min(new.added_ms));
         if self.latest.len() < MAX_TRACKED && new.added_ms + MAX_TRACKED_AGE_MS >= *times.start() {
             self.latest.insert(number, Entry { added_ms, ..new });
         }
         added_ms
     }
 
-    fn count(&mut self, delay: Delay) {
+    fn count(&mut self, number: u64, delay: Delay) {
         match delay {
             Delay::Known(delay_ms, late_ms) => {
                 self.longest_ms = self.longest_ms.max(delay_ms);
                 if let Some(added_ms) = late_ms {
-                    let (count, last_ms) = self.late.entry(added_ms / DAY_MS).or_default();
-                    (*count, *last_ms) = (*count + 1, added_ms.max(*last_ms));
+                    let late = self.late.entry(added_ms / DAY_MS).or_default();
+                    (late.count, late.last_ms) = (late.count + 1, added_ms.max(late.last_ms));
+                    late.examples.insert(number);
+                    if late.examples.len() > MAX_EXAMPLES {
+                        late.examples.pop_last();
+                    }
                 }
             }
             Delay::Migrated => self.migrated += 1,
@@ -115,11 +138,11 @@ impl EntryDelays {
     }
 
     pub fn add_to(mut self, report: v1::OptOutReport, gaps: &mut Vec<RecordGap>) -> v1::OptOutReport {
-        std::mem::take(&mut self.by_entry).into_values().for_each(|delay| self.count(delay));
-        gaps.extend(self.late.values().map(|(count, last_ms)| RecordGap::late_opt_outs(*count, *last_ms)));
+        std::mem::take(&mut self.by_entry).into_values().for_each(|(number, delay)| self.count(number, delay));
+        gaps.extend(self.late.values().map(|late| RecordGap::late_opt_outs(late.count, late.last_ms, &late.examples)));
         v1::OptOutReport {
             honoured_within_ms: report.honoured_within_ms.max(self.longest_ms),
-            entered_late: self.late.values().map(|(count, _)| count).sum(),
+            entered_late: self.late.values().map(|late| late.count).sum(),
             migrated: self.migrated,
             ..report
         }

@@ -11,6 +11,7 @@ mod safe_harbor;
 mod sort;
 mod tables;
 mod tally;
+mod unreported;
 mod violations;
 
 use std::time::Duration;

@@ -11,6 +11,7 @@ pub use super::tables::tables;
 use super::tables::{Clock, detail_tables, exceptions, result, summary_tables};
 pub use crate::html::Table;
 use crate::html::{Summary, call_counts, log_coverage};
+use crate::record_gaps::UNREPORTED;
 use crate::violations::{UndeterminedCause, ViolationKind};
 
 #[derive(Template)]
@@ -65,6 +66,14 @@ pub fn summary(audit: &v1::AuditReport) -> Vec<String> {
     let counts = counted([
         ("Findings that a review has explained", reviewed("explained")),
         ("Findings that a review has confirmed", reviewed("confirmed")),
+        (
+            "Reviews that new facts have reopened",
+            audit.reviews.iter().filter(|it| it.reopened).map(|it| it.findings).sum(),
+        ),
+        (
+            "Days whose call log has not arrived",
+            audit.record_gaps.iter().filter(|gap| gap.kind == UNREPORTED && gap.review.is_none()).count() as u64,
+        ),
         ("Calls that a later import or an undo may explain, and that await a review", audit.proposed_reviews),
         ("Calls that broke a policy that was not enforced, and are not counted as violations", audit.policy_breaches),
         (
@@ -81,7 +90,7 @@ pub fn notes(audit: &v1::AuditReport) -> Vec<String> {
     let clock = Clock::new(audit);
     let [start, end] = [&audit.log_started_at, &audit.generated_at].map(|time| clock.date_and_time(time));
     let coverage = (!start.is_empty()).then(|| log_coverage(&start, &end));
-    let omissions = audit.omissions.iter().map(|omission| format!("Incomplete: {omission}."));
+    let omissions = audit.omissions.iter().map(|omission| format!("Incomplete: {}.", clock.localize(omission)));
     let counts = counted([
         ("Calls whose result uses the company's default technology, purpose or channel", audit.calls_with_assumptions),
         ("Calls without an address, whose calling hours are those of the area code", audit.calls_without_address),
@@ -103,7 +112,10 @@ fn class(requirement: &v1::Safeguard) -> &'static str {
 
 fn summary_class(audit: &v1::AuditReport) -> &'static str {
     let has_class = |wanted| audit.safe_harbor.iter().any(|requirement| class(requirement) == wanted);
-    let has_other_finding = audit.rules.iter().any(|rule| rule.broken + rule.possibly_broken > rule.explained)
+    let explained =
+        audit.reviews.iter().filter(|it| it.result == "explained" && !it.reopened).map(|it| it.findings).sum();
+    let has_other_finding = audit.violations + audit.undetermined > explained
+        || audit.rules.iter().any(|rule| rule.broken + rule.possibly_broken > rule.explained)
         || (audit.rules.is_empty() && !audit.policy_warnings.is_empty())
         || audit.reviews.iter().any(|review| review.result == "confirmed")
         || audit.call_logs.iter().any(|log| log.withdrawn_violations > 0)

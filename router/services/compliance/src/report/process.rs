@@ -92,7 +92,8 @@ impl Requirement {
                 None => doubt(&|cause| {
                     // A check for another campaign also gives `Campaign`.
                     let is_policy =
-                        matches!(cause, Technology | Purpose | Channel | Address | LineType | StateList | AttemptCount);
+                        matches!(cause, Technology | Purpose | Channel | Address | LineType | StateList | AttemptCount)
+                            || (cause == BeforeHistory && call.is_by_check);
                     !is_policy && !is_request(cause)
                 }),
             },
@@ -113,7 +114,10 @@ impl Requirement {
     fn depends_on(self, missing: MissingRecords) -> bool {
         match missing {
             MissingRecords::Checks => self == Self::Records,
-            MissingRecords::LaterOptOuts => matches!(self, Self::Scrub | Self::InternalList),
+            MissingRecords::Calls { is_due: false } => false,
+            MissingRecords::Calls { .. } | MissingRecords::LaterOptOuts => {
+                matches!(self, Self::Scrub | Self::InternalList)
+            }
             MissingRecords::Late(_) => self == Self::InternalList,
             MissingRecords::Any => true,
         }
@@ -164,6 +168,7 @@ impl ProcessTally {
         let review = gap.review_result();
         let (certainty, count) = match gap.missing {
             MissingRecords::Checks if self.calls > 0 => (Certainty::Harmless, 1),
+            MissingRecords::Calls { is_due: false } => (Certainty::Harmless, 1),
             MissingRecords::Late(count) => (Certainty::Unknown, count),
             _ => (Certainty::Unknown, 1),
         };

@@ -10,7 +10,7 @@ use dnc_proto::v1;
 use super::process::{ProcessTally, Requirement};
 use super::tally::Totals;
 use crate::html::{DISMISSED_REQUESTS, REQUESTS_NOT_ENTERED, UNREAD_NOTES};
-use crate::record_gaps::MissingRecords;
+use crate::record_gaps::{MissingRecords, RecordGap};
 
 /// The requirements that no record of this system shows.
 pub const NOT_ASSESSED: [&str; 5] = [
@@ -42,7 +42,9 @@ fn counted(count: u64, text: &str) -> Option<String> {
 /// from the check counters, not from the audit log.
 pub fn assess(totals: &Totals, counted_checks: u64) -> (Vec<v1::Safeguard>, Vec<v1::RecordGap>) {
     let mut process = totals.process.clone();
-    let gaps = totals.gaps.iter().map(|gap| gap.to_proto(process.add_gap(gap))).collect();
+    // A period without any call has one obstacle instead of a gap for each day.
+    let is_shown = |gap: &&RecordGap| totals.report.calls > 0 || !matches!(gap.missing, MissingRecords::Calls { .. });
+    let gaps = totals.gaps.iter().filter(is_shown).map(|gap| gap.to_proto(process.add_gap(gap))).collect();
     let both = states(totals, counted_checks).into_iter().zip(processes(totals, &process, counted_checks));
     let merge = |(strict, process): (v1::Safeguard, _)| {
         let v1::Safeguard { requirement, state, evidence, .. } = strict;
@@ -82,7 +84,8 @@ fn processes(totals: &Totals, process: &ProcessTally, counted_checks: u64) -> [v
                 facts.oldest_checked_days > Some(FEDERAL_MAX_AGE_DAYS.into()),
                 "Numbers were scrubbed against a federal list that was more than 31 days old.",
             ),
-            &[&any_call, &[when(facts.oldest_federal_days.is_none(), NO_FEDERAL_LIST)]],
+            // An undetermined call is an exception, which a review can settle.
+            &[&any_call, &[when(facts.oldest_federal_days.is_none() && report.undetermined == 0, NO_FEDERAL_LIST)]],
         ),
         assess(Requirement::Scrub, None, &[&any_call, &any_opt_out, &[counted(report.rollout_passes, ROLLOUT_PASSES)]]),
         assess(

@@ -31,6 +31,15 @@ impl Clock {
         let format = |time: Timestamp| time.to_zoned(self.0.clone()).strftime("%b %-d, %Y, %-I:%M %p").to_string();
         time.parse().map_or_else(|_| time.into(), format)
     }
+
+    /// Formats the times in a message.
+    pub fn localize(&self, message: &str) -> String {
+        let format = |word: &str| {
+            let time = word.trim_end_matches([',', ':', ';']);
+            self.date_and_time(time) + &word[time.len()..]
+        };
+        Vec::from_iter(message.split(' ').map(format)).join(" ")
+    }
 }
 
 /// The code of a requirement's result, and its words. A router of release 0.4 or earlier returns only the `state`.
@@ -89,7 +98,7 @@ pub fn summary_tables(audit: &v1::AuditReport) -> Vec<Table> {
         Table { title: "Violations by kind", head: &["Kind", "Calls"], rows: kinds.collect() },
         Table {
             title: "State rules, calling hours and consent",
-            head: &["Rule", "Calls evaluated", "Broke it", "May have", "Explained"],
+            head: &["Rule", "Calls", "Broke it", "May have", "Explained"],
             rows: audit.rules.iter().map(rule).collect(),
         },
     ];
@@ -130,7 +139,7 @@ pub fn detail_tables(audit: &v1::AuditReport) -> Vec<Table> {
     }
     let gap = |gap: &v1::RecordGap| {
         let review = gap.review.as_ref().map(describe_review).unwrap_or_default();
-        vec![gap.message.clone(), review, gap.finding_id.clone()]
+        vec![Clock::new(audit).localize(&gap.message), review, gap.finding_id.clone()]
     };
     let others = [
         Table {
@@ -191,9 +200,16 @@ fn call_tables(audit: &v1::AuditReport) -> Vec<Table> {
         Vec::from_iter(parts.map(|(label, text)| format!("{label} {text}"))).join("; ")
     };
     let call = |item: &v1::Violation| {
-        let reasons = Vec::from_iter(item.reasons.iter().filter(|reason| !item.kinds.contains(reason)).cloned());
+        // A violation does not depend on the lists that are gone.
+        let is_shown = |reason: &&String| {
+            item.kinds.is_empty() || !(item.kinds.contains(reason) || UndeterminedCause::parse(reason).is_some())
+        };
+        let reasons = Vec::from_iter(item.reasons.iter().filter(is_shown).cloned());
         let describe = |codes: &Vec<String>| Vec::from_iter(codes.iter().map(|code| violation_label(code))).join("; ");
         let description = match [&item.kinds, &reasons].map(describe) {
+            [kinds, _] if item.kind == ViolationKind::Listed.as_str() && item.verdict != "LISTED" => {
+                format!("{kinds} (at its check)")
+            }
             [kinds, reasons] if kinds.is_empty() || reasons.is_empty() => kinds + &reasons,
             [kinds, reasons] => format!("{kinds} ({reasons})"),
         };
@@ -303,7 +319,9 @@ fn call_tables(audit: &v1::AuditReport) -> Vec<Table> {
             rows: audit
                 .open_requests
                 .iter()
-                .map(|call| vec![call.called_at.clone(), call.phone_number.clone(), call.import_id.clone()])
+                .map(|call| {
+                    vec![clock.date_and_time(&call.called_at), call.phone_number.clone(), call.import_id.clone()]
+                })
                 .collect(),
         },
         Table {

@@ -16,6 +16,7 @@ use jiff::civil::Date;
 use super::delays::EntryDelays;
 use super::process::ProcessTally;
 use super::reviews::ReviewTally;
+use super::unreported::UnreportedCalls;
 use super::violations::DEFAULT_PAGE_SIZE;
 use crate::calendar::Calendar;
 use crate::calls::details::ROLLOUT_PASS;
@@ -27,7 +28,7 @@ use crate::record_gaps::RecordGap;
 use crate::violations::assessment::{FederalAge, OptOutStatus};
 use crate::violations::corrections::{Corrections, UnreadRow};
 use crate::violations::dictionary::{Dictionary, NameTable};
-use crate::violations::events::{EventReader, list_versions, original_added_ms, timed_outcomes};
+use crate::violations::events::{EventReader, list_versions, original_added_ms, scrub_id, timed_outcomes};
 use crate::violations::facts::TextHash;
 use crate::violations::{AssessedCall, Conclusion, OpenRequest, ReportItem};
 
@@ -49,6 +50,7 @@ pub struct Tally {
     days: BTreeMap<Date, v1::CallDay>,
     process: ProcessTally,
     reviews: ReviewTally,
+    unreported: UnreportedCalls,
     pub gaps: Vec<RecordGap>,
     call_logs: BTreeMap<RequestId, v1::CallLogStatus>,
     /// The count of calls for each set of missing fields.
@@ -113,6 +115,7 @@ impl Tally {
             days: Default::default(),
             process: Default::default(),
             reviews: Default::default(),
+            unreported: Default::default(),
             gaps: Vec::new(),
             call_logs: Default::default(),
             calls_missing: Default::default(),
@@ -155,6 +158,10 @@ impl Tally {
             };
             let Some(day) = self.calendar.day_of(at_ms) else { continue };
             let counts = by_day.entry(day).or_insert_with(|| vec![0; outcomes.len()]);
+            if head.rows.len() == 1 && !head.id.is_empty() && scrub_id(head.id).is_none() {
+                let is_clear = outcomes[records.row(head.rows.start).1].verdict == "CLEAR";
+                self.unreported.add_checks(at_ms, is_clear.into());
+            }
             head.rows.for_each(|row| counts[records.row(row).1] += 1);
         }
         for (day, counts) in by_day {
@@ -244,6 +251,11 @@ impl Tally {
     }
 
     pub fn add_item(&mut self, item: &ReportItem, dictionary: &Dictionary, corrections: &Corrections) {
+        if let ReportItem::Call(AssessedCall { at_ms, .. }) | ReportItem::Skipped(UnreadRow { times: [at_ms, _], .. }) =
+            item
+        {
+            self.unreported.add_row(*at_ms);
+        }
         match item {
             ReportItem::Call(call) => self.add_call(call, dictionary),
             ReportItem::Withdrawn(call, import) => {
@@ -405,6 +417,7 @@ impl Tally {
             age_days: (day - date).get_days().max(0).into(),
         };
         let opt_outs = self.delays.add_to(opt_outs, &mut gaps);
+        gaps.extend(self.unreported.gaps(*period.times.end(), dnc_clock::now_ms()));
         gaps.extend((safe_harbor.has_erasures || report.erased_checks > 0).then(|| period.erasures()));
         let gaps = Vec::from_iter(gaps.into_iter().map(|gap| period.with_review(gap)));
         for gap in &gaps {

@@ -172,15 +172,17 @@ async fn a_disposition_from_an_earlier_release_counts_in_later_periods_until_it_
 async fn an_opt_out_that_is_undone_and_promptly_entered_again_is_not_late() {
     use dnc_proof::facts::{Fact, RecordOutcome};
 
-    for (undone_days_ago, late) in [(0, 0), (10, 1)] {
+    for (undone_days_ago, is_undone_last, late) in [(0, false, 0), (10, false, 1), (0, true, 0)] {
         let (fixture, now_ms) = (AuditFixture::open().await, now_ms());
         let time = |days: u64| dnc_clock::format_rfc3339(now_ms - days * DAY_MS);
         let added = |days| RecordOutcome::new(convert::OPT_OUT_ADDED).with("added_at", time(days));
-        for (days, id, outcome) in [
+        let mut changes = [
             (20, "first", added(20)),
             (undone_days_ago, "first", RecordOutcome::new(convert::OPT_OUT_REMOVED).with(convert::UNDONE, true)),
             (0, "second", added(0).with("requested_at", time(21))),
-        ] {
+        ];
+        changes[1..].rotate_left(is_undone_last.into());
+        for (days, id, outcome) in changes {
             let (at_ms, number, outcome) = (now_ms - days * DAY_MS, number(ANN).to_u64(), &outcome.encode());
             let record = dnc_proof::records::Record { at_ms, micros: 0, number, id, context: "{}", outcome };
             let kind = dnc_proof::entry::RecordKind::Changes;

@@ -53,11 +53,17 @@ async fn the_evidence_has_room_for_a_call_among_a_thousand_repeats_or_blocked_at
         let fixture = fixture_with_history().await;
         record_clear_check(&fixture, ANN, None).await;
         report_calls(&fixture, &[ANN]).await;
-        let (phone_number, called_at) = (ANN.into(), format_rfc3339(called_ms()));
-        let calls = vec![v1::MadeCall { phone_number, called_at, not_dialed, ..Default::default() }; 1_100];
+        let call = |agent: u32| v1::MadeCall {
+            phone_number: ANN.into(),
+            called_at: format_rfc3339(called_ms()),
+            agent: agent.to_string(),
+            not_dialed,
+            ..Default::default()
+        };
+        let calls = (0..1_100).map(call).collect();
         report_log(&fixture, v1::ReportCallLogRequest { calls, ..Default::default() }).await;
         let evidence = fixture.evidence(ANN).await.expect("built");
         assert_eq!(evidence.call_results.len(), 1);
-        assert!(evidence.diagnostics.iter().any(|it| it.code == note), "{:?}", evidence.diagnostics);
+        assert!(evidence.diagnostics.iter().any(|it| it.code == note), "{note}");
     }
 }

@@ -272,12 +272,11 @@ async fn report_counts_records_and_lists_calls_without_a_clear_check() {
         let calls = v1::ReportCallsRequest { calls: [ANN, BOB, third, fourth].map(call).into() };
         fixture.compliance().report_calls(DEFAULT_TENANT_ID, calls, JOB_TIMEOUT).await.expect("recorded");
     }
-    let day = dnc_clock::utc_date(day_start_ms).to_string();
-    let period = Some(v1::Period { start_date: day.clone(), end_date: day, days: 1 });
-    let base = v1::ComplianceReport { period, total_checks: 2, ..v1::ComplianceReport::default() };
+    let day = dnc_clock::utc_date(day_start_ms);
+    let base = v1::ComplianceReport { total_checks: 2, ..v1::ComplianceReport::default() };
     let report = fixture
         .compliance()
-        .report(DEFAULT_TENANT_ID, (&base, &Calendar::utc(today()..=today())), false, JOB_TIMEOUT)
+        .report(DEFAULT_TENANT_ID, (&base, &Calendar::utc(day..=day)), false, JOB_TIMEOUT)
         .await
         .expect("the router has an archive");
     assert_eq!((report.complete, report.checks, report.listed, report.calls), (true, 2, 1, 4), "{report:?}");

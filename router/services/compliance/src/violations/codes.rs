@@ -70,8 +70,8 @@ codes! {
 codes! {
     /// Why it is not known whether a call was allowed.
     UndeterminedCause, UndeterminedCauses {
-        ListDeleted = "list_deleted", "The list of that time was deleted", "a list version in force at that time had been deleted when the call was reported";
-        BeforeHistory = "before_history", "The lists of that time are not on record", "the system has no record of the lists and settings of that time";
+        ListDeleted = "list_deleted", "The list of that time is no longer stored", "a list version in force at that time had been deleted when the call was reported";
+        BeforeHistory = "before_history", "The settings of that time are not on record", "the system has no record of the lists and settings of that time";
         Unavailable = "unavailable", "A server was unavailable", "a part of the system was unavailable when the call was reported";
         NotRecorded = "not_recorded", "Reported before verdicts were stored", "the call was reported to a release that stored no verdict";
         WrongClock = "wrong_clock", "The clock was wrong", "an opt-out or exemption of the number was changed while the system's clock was ahead";

@@ -92,6 +92,8 @@ pub struct Corrections {
     /// The rows from shortly before the period, which starts at `start_ms`. They matter only to attempt limits.
     earlier_rows: Vec<UnreadRow>,
     start_ms: u64,
+    /// The number whose evidence is being read. It has all of its rows.
+    pub kept_number: Option<u64>,
     /// The rows beyond [`MAX_ROWS`]: one for each import and kind, with their count.
     excess: BTreeMap<(Option<RequestId>, RowKind), (UnreadRow, u64)>,
     /// The indexes of the rows that a call may fix.
@@ -296,6 +298,7 @@ impl Corrections {
                 };
                 match self.rows.len() {
                     _ if first > *times.end() || last.saturating_add(MAX_WINDOW_MS) < self.start_ms => {}
+                    _ if Some(number) == self.kept_number && last >= self.start_ms => self.rows.push(Some(row)),
                     _ if last < self.start_ms => {
                         self.earlier_rows.extend((self.earlier_rows.len() < MAX_ROWS).then_some(row))
                     }

@@ -61,10 +61,11 @@ pub enum EventKind {
     Review(Box<Review>),
 }
 
-/// An exemption that may have been imported after a call that it is dated before.
+/// An exemption that may have been entered after a call that it is dated before, or after that call's check.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ExemptionEvent {
     pub id: TextHash,
+    pub import: TextHash,
     pub brand: TextHash,
     pub overrides_listing: bool,
     pub is_consent: bool,
@@ -390,13 +391,14 @@ impl EventReader {
     }
 
     fn late_exemption(&self, id: TextHash, entered_ms: u64, outcome: &RecordOutcome) -> Option<EventKind> {
-        if entered_ms < *self.times.start() {
+        if entered_ms + super::CHECK_VALIDITY_MS < *self.times.start() {
             return None;
         }
         let since_ms = outcome.detail("since").parse().ok().map(convert::midnight_ms);
         let is_basis = |basis: Basis| outcome.detail("ground") == basis.as_str();
         Some(EventKind::Exemption(Box::new(ExemptionEvent {
             id,
+            import: TextHash::new(outcome.detail("granted_in_import")),
             since_ms: since_ms.filter(|ms| ms <= self.times.end())?,
             brand: ScopeHash::new(outcome.detail("limited_to_brand"), "").0[0],
             overrides_listing: !is_basis(Basis::ExpressConsent) && outcome.detail("limited_to_purpose").is_empty(),

@@ -34,10 +34,12 @@ impl Explanation {
     }
 
     /// Empty if the call broke no rule, or if its record does not name the rule.
-    pub fn rule(&self, AssessedCall { result, .. }: &AssessedCall) -> String {
+    pub fn rule(&self, call @ AssessedCall { result, .. }: &AssessedCall) -> String {
         match result.violations.first().or_else(|| result.warnings().find_map(ViolationKind::parse)) {
             Some(ViolationKind::OptedOut | ViolationKind::AfterRequest) => "16 CFR 310.4(b)(1)(iii)(A)".into(),
-            Some(ViolationKind::Listed) if result.verdict.is_on_federal_list() => "16 CFR 310.4(b)(1)(iii)(B)".into(),
+            Some(ViolationKind::Listed) if result.verdict.is_on_federal_list() || call.was_refused_by_federal_list => {
+                "16 CFR 310.4(b)(1)(iii)(B)".into()
+            }
             Some(ViolationKind::Unknown | ViolationKind::Stale | ViolationKind::Unchecked) => {
                 "16 CFR 310.4(b)(3)(iv)".into()
             }

@@ -450,6 +450,7 @@ impl<'a> Matcher<'a> {
         let assessed = AssessedCall {
             explanation: if has_own_address { main.stored.explanation } else { TextHash::default() },
             requests_hash: 0,
+            was_refused_by_federal_list: false,
             proposal: None,
             review: None,
             at_ms: main.at_ms,

@@ -126,6 +126,7 @@ pub struct AssessedCall {
     pub explanation: TextHash,
     /// This and the following are set only if the call has a finding.
     pub requests_hash: u64,
+    pub was_refused_by_federal_list: bool,
     pub proposal: Option<Proposal>,
     pub review: Option<Box<CallReview>>,
 }

@@ -32,7 +32,7 @@ pub struct NumberRecords {
     pub wrong_numbers: Vec<WrongNumberEvent>,
     pub answers: Vec<(u64, dnc_core::optouts::reassigned::ReassignedAnswer)>,
     pub checks: VecDeque<Check>,
-    /// Only those that were entered from the start of the period on.
+    /// Only those that were entered since the earliest check that can count in the period.
     pub exemptions: Vec<(RecordId, ExemptionEvent)>,
     pub reviews: Vec<Review>,
     /// Whether another call is so near the one that is being evaluated that both could have the same check.

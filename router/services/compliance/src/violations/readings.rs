@@ -197,7 +197,10 @@ impl Reading<'_> {
         });
         let assess = |names| {
             let by_check = checked.as_ref().and_then(|call| call.cases(names));
-            let start = Assessment { is_by_check: by_check.is_some(), ..start };
+            let mut start = Assessment { is_by_check: by_check.is_some(), ..start };
+            if start.is_by_check && checked.as_ref().is_some_and(|call| call.lacks_settings(names)) {
+                start.doubts.insert(UndeterminedCause::BeforeHistory);
+            }
             let cases = by_check.unwrap_or_else(|| cases_for(&self.base.stored.cases, names).collect());
             let cases = cases.iter().map(|case| {
                 let is_covered_by_scrub = checked.as_ref().is_some_and(|call| call.covers_new_listing(case));
@@ -347,7 +350,10 @@ impl Reading<'_> {
             (!is_own
                 && matches!(fault, Some(ViolationKind::Unchecked | ViolationKind::Stale))
                 && self.window.has_late_check(result.facts.stated.names, self.base.stored.cases.len() > 1))
-            .then_some(UndeterminedCause::CheckAfterStart)
+            .then_some(match self.base.stored.lacks_seconds {
+                true => UndeterminedCause::SameMinute,
+                false => UndeterminedCause::CheckAfterStart,
+            })
         };
         let doubt =
             fault.and_then(|_| self.doubt_about(scrub, is_own, verdict).or_else(other_campaign).or_else(late_check));

@@ -33,8 +33,12 @@ impl CheckedCall<'_> {
         let has_cause = |cause| move |case: Case| case.verdict == StoredVerdict::Undetermined(cause);
         let cases: SmallVec<_> = match () {
             () if expiry_ms.is_some_and(|ms| self.window.at_ms >= ms) => return None,
-            () if stored.clone().any(has_cause(ListDeleted)) => self.with_checked_lists(names)?,
-            () if stored.clone().all(has_cause(BeforeHistory)) && self.is_repeated_by_check() => {
+            () if stored.clone().any(has_cause(ListDeleted)) && self.has_same_states() => {
+                self.with_checked_lists(names)?
+            }
+            () if stored.clone().all(has_cause(BeforeHistory))
+                && (self.is_repeated_by_check() || self.is_unlisted()) =>
+            {
                 stored.map(|case| self.as_checked(case)).collect()
             }
             () => return None,
@@ -46,12 +50,6 @@ impl CheckedCall<'_> {
     /// 310.4(b)(3)(iv). A LISTED case has no result for state rules, so the check must have been for the same states.
     pub fn covers_new_listing(&self, case: &Case) -> bool {
         let (at_ms, checked) = (self.window.at_ms, self.check.event.stored);
-        let has_same_states = || {
-            let area = PhoneNumber::from_u64(self.records.number).map(|number| StateSet::for_area(number.area()));
-            let states = Some(self.check.event.facts.states).filter(|states| !states.is_empty());
-            let area_states = || TextHash::new(&comma_list(area.unwrap_or_default().iter()));
-            !self.stored.has_address || self.stored.states == states.unwrap_or_else(area_states)
-        };
         matches!(case.verdict, StoredVerdict::Listed(_))
             && case.verdict.is_on_federal_list_only()
             && matches!(checked.result, CheckResult::Clear(Some(expiry_ms)) if at_ms < expiry_ms)
@@ -59,7 +57,25 @@ impl CheckedCall<'_> {
             && checked.federal_list <= case.federal_list
             && checked.state_rules <= Some(Compliance::Compliant)
             && !self.was_listed()
-            && has_same_states()
+            && self.has_same_states()
+    }
+
+    /// Whether the check gives the call's status on the lists, but the policies of the call's time are not known.
+    pub fn lacks_settings(&self, names: ScopeHash) -> bool {
+        cases_for(&self.stored.cases, names).all(|case| case.verdict == StoredVerdict::Undetermined(BeforeHistory))
+            && !self.is_repeated_by_check()
+    }
+
+    fn has_same_states(&self) -> bool {
+        let area = PhoneNumber::from_u64(self.records.number).map(|number| StateSet::for_area(number.area()));
+        let states = Some(self.check.event.facts.states).filter(|states| !states.is_empty());
+        let area_states = || TextHash::new(&comma_list(area.unwrap_or_default().iter()));
+        !self.stored.has_address || self.stored.states == states.unwrap_or_else(area_states)
+    }
+
+    /// Whether the number was on no list, so that the check relied on nothing that may have ended since.
+    fn is_unlisted(&self) -> bool {
+        self.check.event.stored.federal_list.is_some() && !self.was_listed() && self.has_same_states()
     }
 
     /// Whether this check, or a later one before the call, found the number on a list.
@@ -96,7 +112,7 @@ impl CheckedCall<'_> {
             && !(checked.is_exempt && is_questioned)
     }
 
-    /// The check has evaluated the policies, by the rules of that time.
+    /// Only the check has evaluated the policies by the rules of that time.
     fn as_checked(&self, case: Case) -> Case {
         let federal_list = self.check.event.stored.federal_list;
         Case { verdict: StoredVerdict::Clear, federal_list, hours: None, consent: None, state_rules: None, ..case }

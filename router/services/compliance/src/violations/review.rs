@@ -16,6 +16,7 @@ use super::assessment::{Assessment, OptOutStatus};
 use super::events::{ExemptionEvent, OptOutEvent, UNLOGGED};
 use super::facts::TextHash;
 use super::number_records::NumberRecords;
+use super::stored::CheckResult;
 use super::{AssessedCall, MAX_REDO_MS, UndeterminedCause, ViolationKind};
 
 // The details of a review's record.
@@ -144,7 +145,9 @@ impl Proposal {
     pub fn explanation(name: &str) -> &'static str {
         match name {
             "opt_out_undone" => "its opt-out was undone as a mistake",
-            _ => "a consent or business relationship that is dated before the call was imported later",
+            _ => {
+                "a consent or business relationship that is dated before the call was entered after the call or its check"
+            }
         }
     }
 }
@@ -171,7 +174,11 @@ impl NumberRecords {
             return;
         }
         call.requests_hash = self.requests_hash(call);
-        call.proposal = self.undone_opt_out(call).or_else(|| self.later_exemption(call));
+        let check = self.checks.iter().rfind(|check| Some(check.record) == call.result.check);
+        let refusal = check.filter(|check| check.event.stored.result == CheckResult::Listed);
+        call.was_refused_by_federal_list = refusal.is_some_and(|check| check.event.stored.is_on_federal_list);
+        let known_ms = refusal.map_or(call.at_ms, |check| check.at_ms.min(call.at_ms));
+        call.proposal = self.undone_opt_out(call).or_else(|| self.later_exemption(call, known_ms));
         let Some(review) = self.reviews.iter().filter(|review| review.call == Some(call.record)).max() else { return };
         // An explanation can lose the fact that it rested on, and a confirmation can be contradicted by a new one.
         let is_outdated = match review.result {
@@ -210,12 +217,15 @@ impl NumberRecords {
             .then_some(Proposal::OptOutUndone(*record))
     }
 
-    fn later_exemption(&self, call: &AssessedCall) -> Option<Proposal> {
+    /// Finds an exemption that was entered after `known_ms`.
+    fn later_exemption(&self, call: &AssessedCall, known_ms: u64) -> Option<Proposal> {
         let fits = |(_, exemption): &&(RecordId, ExemptionEvent)| {
             let mut requests = self.opt_outs.iter().chain(&self.refusals).filter(|(_, request)| !self.is_void(request));
-            (exemption.since_ms..exemption.entered_ms.min(exemption.until_ms)).contains(&call.at_ms)
+            (exemption.since_ms..exemption.until_ms).contains(&call.at_ms)
+                && exemption.entered_ms > known_ms
                 && exemption.brand.matches(call.result.facts.stated.names.0[0])
                 && !self.is_undone(exemption.id)
+                && !self.undone_imports.contains(&exemption.import)
                 && could_explain(exemption, &call.result)
                 && !requests.any(|(_, request)| (exemption.since_ms..=call.at_ms).contains(&request.requested_ms[0]))
         };

@@ -155,6 +155,8 @@ pub struct StoredCheck {
     pub lists: TextHash,
     /// Whether its verdict was CLEAR, and no policy had a finding.
     pub is_faultless: bool,
+    /// Whether the federal list is a reason for its verdict.
+    pub is_on_federal_list: bool,
     /// See [`convert::BEFORE_DIALING`].
     pub is_before_dialing: bool,
     /// Whether an exemption overrode a listing.
@@ -411,6 +413,7 @@ impl StoredCheck {
                 && [HOURS, CONSENT, STATE_RULES, ATTEMPTS]
                     .iter()
                     .all(|name| compliance(outcome, name) <= Some(Compliance::Compliant)),
+            is_on_federal_list: outcome.reasons.iter().any(|reason| reason == Reason::FederalDncRegistry.as_str()),
             is_before_dialing: false,
             overrides_listing: !outcome.detail("ground").is_empty(),
             is_exempt: !outcome.detail("ground").is_empty()

@@ -258,6 +258,6 @@ async fn a_lead_files_own_mark_puts_a_later_call_in_doubt_whether_or_not_it_was_
     assert_eq!(calls(&report, "first_undetermined", "reasons"), json!({ "01": "request_not_entered" }));
     assert_eq!(calls(&report, "first_violations", "kinds"), json!({ "02": "unchecked" }));
     assert_eq!(states(&report)[2], "no_evidence");
-    evidence(&cli, "3125559002", &["marked do-not-call in a lead file"])?;
+    evidence(&cli, "3125559002", &["marked do-not-call in the lead file leads.csv"])?;
     cli.dev.stop().await
 }

@@ -11,6 +11,7 @@ const OPTED_OUT: StoredVerdict = StoredVerdict::Listed(1);
 fn consent(change: fn(&mut ExemptionEvent)) -> EventKind {
     let mut event = ExemptionEvent {
         id: TextHash::new("consent"),
+        import: TextHash::new("import"),
         brand: TextHash::default(),
         overrides_listing: true,
         is_consent: true,
@@ -62,6 +63,7 @@ fn only_a_fact_that_would_have_allowed_the_call_proposes_a_review() {
     let cases = [
         ("a late consent", LISTED, vec![consent(|_| {})], true),
         ("dated after the call", LISTED, vec![consent(|it| it.since_ms = CALLED_MS + 1)], false),
+        ("known to the check", LISTED, vec![consent(|it| it.entered_ms = CALLED_MS - DAY_MS)], false),
         ("expired", LISTED, vec![consent(|it| it.until_ms = CALLED_MS)], false),
         ("another brand", LISTED, vec![consent(|it| it.brand = ScopeHash::new("Other", "").0[0])], false),
         ("not written", LISTED, vec![consent(|it| it.overrides_listing = false)], false),
@@ -106,5 +108,19 @@ fn only_facts_about_the_time_of_the_call_reopen_its_review() {
         assert_eq!(assess(verdict, &changes).review_result(), Some(result), "{name}");
         changes.push(new_fact);
         assert_eq!(assess(verdict, &changes).review_result().is_none(), is_reopened, "{name}");
+    }
+}
+
+#[test]
+fn a_consent_between_a_listed_scrub_and_the_call_proposes_a_review() {
+    for (scrub_age_ms, is_proposed) in [(2 * DAY_MS, true), (1_000, false)] {
+        let stored = StoredCheck { result: CheckResult::Listed, ..Default::default() };
+        let call = assessed_calls([
+            (0, consent(|it| it.entered_ms = CALLED_MS - DAY_MS)),
+            (CALLED_MS - scrub_age_ms, EventKind::Check(CheckEvent { stored, ..Default::default() })),
+            call(CALLED_MS, "c", StoredVerdict::Clear),
+        ])
+        .remove(0);
+        assert_eq!((call.proposal.is_some(), call.result.is_violation()), (is_proposed, true));
     }
 }

@@ -70,3 +70,36 @@ fn a_call_without_seconds_follows_the_gates_decision_in_its_minute() {
         assert_eq!(found.iter().filter(|call| !call.result.has_finding()).count(), lawful, "{check_id} {call_ids:?}");
     }
 }
+
+#[test]
+fn after_a_restore_a_scrub_shows_the_lists_but_not_the_policies() {
+    let valid = StoredCheck { result: CLEAR, federal_list: list(2), ..Default::default() };
+    for (scrub, is_clear) in [(valid, true), (StoredCheck { overrides_listing: true, ..valid }, false)] {
+        let gone = StoredVerdict::Undetermined(UndeterminedCause::BeforeHistory);
+        let result =
+            assessed_calls([check(CALLED_MS - DAY_MS, "", brand(""), scrub), call(CALLED_MS, "c", gone)])[0].result;
+        assert_eq!(result.verdict == StoredVerdict::Clear, is_clear);
+        assert_eq!(result.conclusion(), Conclusion::Undetermined(UndeterminedCause::BeforeHistory));
+    }
+}
+
+#[test]
+fn a_scrub_replaces_a_deleted_list_only_for_the_same_state() {
+    for (scrubbed_for, is_lawful) in [("US-WI", true), ("US-IL", false), ("", false)] {
+        let in_state = |state| StatedFacts { states: TextHash::new(state), ..Default::default() };
+        let stored = StoredCall {
+            cases: vec![Case {
+                verdict: StoredVerdict::Undetermined(UndeterminedCause::ListDeleted),
+                ..Default::default()
+            }],
+            assumed: [vec![Case::default()], Vec::new()],
+            has_address: true,
+            states: TextHash::new("US-WI"),
+            ..Default::default()
+        };
+        let scrub =
+            check(CALLED_MS - DAY_MS, "", in_state(scrubbed_for), StoredCheck { result: CLEAR, ..Default::default() });
+        let found = assessed_calls([scrub, (CALLED_MS, call_with("c", in_state("US-WI"), stored))]);
+        assert_eq!(found[0].result.conclusion() == Conclusion::Compliant, is_lawful, "{scrubbed_for}");
+    }
+}
