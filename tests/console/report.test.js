@@ -126,7 +126,7 @@ test('a purchase that is imported after the call proposes a review', '#/report',
   await until('a review is proposed', async () => (await auditOf(cluster)).proposed_reviews);
   await tab.reload();
   const call = rowOf(tab, 'Violations', '(201) 555-0101', 'On a DNC list');
-  await sees(call, 'A consent or purchase dated before the call was imported later');
+  await sees(call, 'A consent or purchase dated before the call was entered after the call');
   await press(tab, /^Review 1 proposed/);
   await review(tab, '', 'a customer since last month');
   await sees(call, 'Explained');

@@ -80,7 +80,8 @@ def test_the_cdr_of_a_blocked_call_is_no_violation_unless_it_was_dialed(cluster,
         return json.loads(cluster.run("report", "--output=json").stdout)["audit"]
 
     # This dial plan ignores the verdict for one number.
-    with start(cluster.plaintext, {" same => n,Hangup(21)": f' same => n,GotoIf($["${{EXTEN}}" = "{OPTED_OUT}"]?dial)\n same => n,Hangup(21)'}) as switch:
+    bypass = f' same => n,GotoIf($["${{EXTEN}}" = "{OPTED_OUT}"]?dial)\n same => n,Hangup(21)'
+    with start(cluster.plaintext, {" same => n,Hangup(21)": bypass}) as switch:
         wait_for("a call goes out", lambda: switch.dial(CLEAR) == {CLEAR})
         assert switch.dial(LISTED) == switch.originate("ami", LISTED) == set()
         assert switch.dial(OPTED_OUT) == {OPTED_OUT}

@@ -28,6 +28,7 @@ use crate::telemetry::{self, LogFormat};
 use crate::{listen, recorder, secret_key};
 
 const LOCATION_RETRY_DELAY: Duration = Duration::from_secs(5);
+const MEMORY_RETURN_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Flags of `dnc server`.
 #[derive(clap::Args)]
@@ -119,6 +120,7 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
         .into_iter()
         .for_each(|error| tracing::error!("clients will reject this server, because {error}"));
     tokio::spawn(certificates.keep_renewed());
+    tokio::spawn(return_freed_memory());
     let banner = format!(
         "ready: data in {}\n\n  Console  {url}\n  gRPC  https://{host}:{}{}",
         dir.path().display(),
@@ -163,6 +165,14 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
             .context("failed to restart");
     }
     Ok(code)
+}
+
+/// The allocator returns freed memory only during later allocations, so an idle server would keep what its last import used.
+async fn return_freed_memory() {
+    loop {
+        tokio::time::sleep(MEMORY_RETURN_INTERVAL).await;
+        _ = tokio::task::spawn_blocking(|| mimalloc::collect(true)).await;
+    }
 }
 
 /// A restore can take the backup disk to another machine, and with it the mark that must stop this server.

@@ -69,13 +69,15 @@ async function zoneOf({ phone_number: number }, signal) {
 /** @param {Api.AuditRecord} it */
 function detailsOf({ event, reasons = [], evidence = [], details = {}, checked_by: checker, key }) {
   const lists = evidence.filter((it) => it.version).map((it) => `${listName(it)} of ${date(it.list_date)}`);
-  const by = details.added_by || details.removed_by || details.granted_by || checker || key;
+  const by = details.added_by || details.removed_by || details.granted_by || details.reviewed_by || checker || key;
   const what = [
     ...reasons.filter((it) => !(it.endsWith('outside_hours') && details.hours === 'broken')).map(reasonText),
     // A call's record lacks the facts of its check, so only the evidence has its result.
     ...(event === 'call' ? [] : warningsOf(details)),
     details.requested_at && `Requested on ${date(details.requested_at.slice(0, 10))} (UTC)`,
+    details.finding_id && words(details.result),
     details.reason,
+    details.reference && `Reference: ${details.reference}`,
     details.file && `From ${details.file}`,
     BASES[details.ground],
     details.verdict && `Was ${details.verdict}`,

@@ -127,7 +127,8 @@ fn call_box(dossier: &Dossier, assessed: &AssessedCall, writer: &SentenceWriter<
             )
         }
     };
-    let reports = [&assessed.record].into_iter().chain(&assessed.other_reports).map(|id| &dossier.records[id]);
+    let reports =
+        [&assessed.record].into_iter().chain(&assessed.other_reports).filter_map(|id| dossier.records.get(id));
     let [source, scrub, address] =
         [result.facts_check, result.check, result.address_check].map(|id| dossier.records.get(&id?));
     let verdict = match result.is_by_check {
