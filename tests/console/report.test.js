@@ -120,6 +120,7 @@ test(
 );
 
 test('a purchase that is imported after the call proposes a review', '#/report', async (tab, cluster) => {
+  await cluster.api('POST', '/dnc/check', { phone_number: '2015550101' });
   await violate(cluster, '2015550101');
   const purchase = { phone_number: '2015550101', ground: 'purchase', since: day(20), granted_by: 'crm' };
   await cluster.api('POST', '/dnc/exemptions', purchase);

@@ -1109,6 +1109,7 @@ declare namespace Api {
     undetermined_by_cause: Record<string, number>;
     unknown: number;
     unknown_by_cause: Record<string, number>;
+    unreported_calls?: number;
     violations: number;
     violations_by_agent?: Record<string, number>;
     violations_by_campaign?: Record<string, number>;

@@ -10,9 +10,6 @@ use dnc_proto::v1;
 use crate::period::is_restore;
 use crate::violations::review::{FindingId, Review, ReviewResult};
 
-/// The kind of a gap of calls that are in no call log.
-pub const UNREPORTED: &str = "unreported";
-
 /// The records that may be missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MissingRecords {
@@ -20,9 +17,10 @@ pub enum MissingRecords {
     Checks,
     /// Opt-outs from after the period, which may be dated before its calls.
     LaterOptOuts,
-    /// Calls that were cleared, and are in no call log. If that log is not due yet, no result depends on it.
+    /// Calls that were cleared, and are in no call log. No result depends on them unless that log is missing.
     Calls {
-        is_due: bool,
+        count: u64,
+        is_log_missing: bool,
     },
     Any,
     /// None are missing, but this many opt-outs were entered late.
@@ -84,13 +82,11 @@ impl RecordGap {
         Self::new(log_start_ms, &count.to_string(), "erased", MissingRecords::Any, message)
     }
 
-    pub fn unreported_calls(checks: u64, last_check_ms: u64, is_due: bool) -> Self {
-        let message = format!(
-            "calls were cleared in the hours up to {}, but no call log has those hours: {checks}",
-            format_second(last_check_ms)
-        );
-        let (day, missing) = ((last_check_ms / DAY_MS).to_string(), MissingRecords::Calls { is_due });
-        Self { last_change_ms: last_check_ms, ..Self::new(last_check_ms, &day, UNREPORTED, missing, message) }
+    pub fn unreported_calls(count: u64, last_check_ms: u64, is_log_missing: bool) -> Self {
+        let last = format_second(last_check_ms);
+        let message = format!("calls that were cleared, but are in no call log: {count}, the last at {last}");
+        let (day, missing) = ((last_check_ms / DAY_MS).to_string(), MissingRecords::Calls { count, is_log_missing });
+        Self { last_change_ms: last_check_ms, ..Self::new(last_check_ms, &day, "unreported", missing, message) }
     }
 
     /// `examples` are some of their numbers.
@@ -109,7 +105,7 @@ impl RecordGap {
         match self.missing {
             MissingRecords::Checks => "A crash or an overload lost some records of scrubs",
             MissingRecords::Late(_) => "Opt-outs entered more than 14 days late",
-            MissingRecords::Calls { .. } => "Days whose call log is missing",
+            MissingRecords::Calls { .. } => "Calls that were cleared, but are in no call log",
             _ if self.kind == "erased" => "Records erased on request",
             MissingRecords::LaterOptOuts => "A later gap in the audit log",
             MissingRecords::Any => "A gap in the audit log",

@@ -51,6 +51,7 @@ export function safeHarbor(audit, { zone }) {
     start && `The audit log starts on ${timeText(start, zone)}, and cannot show earlier calls or scrubs.`,
     audit.calls_covered_by_scrub &&
       `A valid scrub covers ${some(audit.calls_covered_by_scrub, 'call')} to numbers that joined the National DNC list after it.`,
+    audit.unreported_calls && `Calls that were cleared, but are in no call log: ${count(audit.unreported_calls)}.`,
     notDialed && `Attempts that were not dialed, and do not count as calls: ${count(notDialed)}.`,
   ];
   return card(
@@ -80,8 +81,8 @@ export function otherRules(rules) {
   const rows = table(title, rules, {
     Rule: (it) => html`<b>${POLICIES[it.policy] ?? it.policy}</b>`,
     'Calls evaluated': (it) => count(it.calls),
-    'Broke it': (it) => count(it.broken),
-    'May have broken it': (it) => count(it.possibly_broken),
+    Broken: (it) => count(it.broken),
+    Uncertain: (it) => count(it.possibly_broken),
     Explained: (it) => count(it.explained),
   });
   return rules.length ? card(title, hint('The safe harbor does not cover these rules.'), rows) : '';

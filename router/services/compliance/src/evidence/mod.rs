@@ -38,6 +38,7 @@ use jiff::tz::TimeZone;
 use tokio::time::Instant;
 
 use self::sentences::SentenceWriter;
+use crate::calls::RowKind;
 use crate::calls::details::{
     IMPORT_ID, IMPORT_WITHDRAWN, NOT_DIALED, REQUEST_DISMISSED, ROLLOUT_PASS, ROWS_DISMISSED, STOP_DISPOSITION,
     WRONG_NUMBER,
@@ -53,7 +54,7 @@ use crate::{ComplianceService, Error};
 const MAX_RECORDS_READ: usize = 100_000;
 /// The limit on the records that are shown and proven.
 const MAX_RECORDS_SHOWN: usize = 1_000;
-const MAX_REPEATS_SHOWN: usize = MAX_RECORDS_SHOWN / 2;
+const MAX_REPEATS_SHOWN: usize = MAX_RECORDS_SHOWN / 4;
 /// The change events that affect whether a number may be called, and the erasure of its personal details
 /// (`words_erased`).
 const RELEVANT_EVENTS: [&str; 11] = [
@@ -301,7 +302,7 @@ impl Dossier {
                 ReportItem::Skipped(row) => self.rows.push(row),
                 ReportItem::RequestNotEntered(request) if request.is_dismissed => self.dismissed_requests += 1,
                 ReportItem::RequestNotEntered(_) => self.requests_not_entered += 1,
-                ReportItem::ClearAfterOptOut { .. } => {}
+                ReportItem::ClearAfterOptOut { .. } | ReportItem::UnreportedCall { .. } => {}
             }
         }
         self.rows
@@ -323,6 +324,18 @@ impl Dossier {
                 || !record.phone_number.is_empty()
                 || requesting.contains(&import_of(record))
         });
+        // A dialer may retry a blocked number thousands of times.
+        let mut undialed = 0;
+        self.rows.retain(|row| {
+            undialed += usize::from(row.kind == RowKind::NotDialed);
+            row.kind != RowKind::NotDialed || undialed <= MAX_REPEATS_SHOWN
+        });
+        if let count @ 1.. = undialed.saturating_sub(MAX_REPEATS_SHOWN) {
+            // Reference: Later attempts that were not dialed are not shown; request a shorter period.
+            self.omissions.push(reason!("undialed_attempts_omitted", count).message(format!(
+                "{count} later attempts that were not dialed are not shown; request a shorter range"
+            )));
+        }
         let calls = self.assessed_calls.iter().chain(self.withdrawn.iter().map(|(call, _)| call));
         let imports =
             self.withdrawn.iter().map(|(_, import)| import).chain(self.rows.iter().flat_map(|row| &row.import));

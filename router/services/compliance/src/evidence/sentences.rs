@@ -369,7 +369,12 @@ impl SentenceWriter<'_> {
                 format!("The import of a refusal was undone{}.{}", by("removed_by"), given_reason())
             }
             convert::EXEMPTION_ENDED => {
-                format!("An exemption was revoked or otherwise ended{}.{}", by("removed_by"), given_reason())
+                let end = if detail(record, convert::UNDONE).is_empty() {
+                    "revoked or replaced"
+                } else {
+                    "undone as a mistake"
+                };
+                format!("An exemption was {end}{}.{}", by("removed_by"), given_reason())
             }
             _ => "The names and notes stored with this number were erased.".into(),
         }

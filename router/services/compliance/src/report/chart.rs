@@ -14,6 +14,8 @@ pub struct Chart {
     pub max_calls: String,
     pub bar_width: f64,
     pub bars: Vec<Bar>,
+    /// The count of past weekdays without a reported call.
+    pub empty_weekdays: usize,
 }
 
 pub struct Bar {
@@ -46,7 +48,13 @@ impl Chart {
                 ),
             }
         };
+        let is_empty_weekday = |date: &Date| {
+            date.weekday().to_monday_one_offset() <= 5
+                && *date < dnc_clock::today()
+                && days.iter().all(|day| day.date != date.to_string())
+        };
+        let empty_weekdays = dates.clone().take(count).filter(is_empty_weekday).count();
         let bars = dates.take(count).enumerate().map(bar).collect();
-        Some(Self { max_calls: thousands(max_calls), bar_width: (step * 0.7).min(40.0), bars })
+        Some(Self { max_calls: thousands(max_calls), bar_width: (step * 0.7).min(40.0), bars, empty_weekdays })
     }
 }

@@ -159,7 +159,7 @@ impl PeriodEvaluation {
     fn add_block(&mut self, name: &BlockName, block: &Block) -> io::Result<()> {
         let Self { period, reader, called_numbers, events, tally } = self;
         let outcomes = events::decode_outcomes(block);
-        tally.add_block(name, block, &outcomes, reader);
+        tally.add_block((name, block), &outcomes, reader, |number| called_numbers.contains_hash(mix(number)));
         if name.partition.kind == RecordKind::Changes {
             period.add_changes((name, block), &outcomes);
             tally.delays.add_changes(block, &outcomes, period);

@@ -8,10 +8,9 @@ use dnc_proto::v1;
 
 use super::chart::Chart;
 pub use super::tables::tables;
-use super::tables::{Clock, detail_tables, exceptions, result, summary_tables};
+use super::tables::{Clock, detail_tables, first_exceptions, result, summary_tables};
 pub use crate::html::Table;
 use crate::html::{Summary, call_counts, log_coverage};
-use crate::record_gaps::UNREPORTED;
 use crate::violations::{UndeterminedCause, ViolationKind};
 
 #[derive(Template)]
@@ -70,10 +69,7 @@ pub fn summary(audit: &v1::AuditReport) -> Vec<String> {
             "Reviews that new facts have reopened",
             audit.reviews.iter().filter(|it| it.reopened).map(|it| it.findings).sum(),
         ),
-        (
-            "Days whose call log has not arrived",
-            audit.record_gaps.iter().filter(|gap| gap.kind == UNREPORTED && gap.review.is_none()).count() as u64,
-        ),
+        ("Calls that were cleared, but are in no call log", audit.unreported_calls),
         ("Calls that a later import or an undo may explain, and that await a review", audit.proposed_reviews),
         ("Calls that broke a policy that was not enforced, and are not counted as violations", audit.policy_breaches),
         (
@@ -148,7 +144,7 @@ pub fn render(report: &v1::ComplianceReport) -> String {
         name: &requirement.requirement,
         class: class(requirement),
         result: result(requirement).1,
-        exceptions: exceptions(requirement),
+        exceptions: first_exceptions(requirement),
     });
     let (clock, now) = (Clock::new(audit), dnc_clock::timestamp().to_string());
     let generated = clock.date_and_time(if audit.generated_at.is_empty() { &now } else { &audit.generated_at });

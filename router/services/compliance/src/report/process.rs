@@ -114,7 +114,6 @@ impl Requirement {
     fn depends_on(self, missing: MissingRecords) -> bool {
         match missing {
             MissingRecords::Checks => self == Self::Records,
-            MissingRecords::Calls { is_due: false } => false,
             MissingRecords::Calls { .. } | MissingRecords::LaterOptOuts => {
                 matches!(self, Self::Scrub | Self::InternalList)
             }
@@ -168,8 +167,7 @@ impl ProcessTally {
         let review = gap.review_result();
         let (certainty, count) = match gap.missing {
             MissingRecords::Checks if self.calls > 0 => (Certainty::Harmless, 1),
-            MissingRecords::Calls { is_due: false } => (Certainty::Harmless, 1),
-            MissingRecords::Late(count) => (Certainty::Unknown, count),
+            MissingRecords::Late(count) | MissingRecords::Calls { count, .. } => (Certainty::Unknown, count),
             _ => (Certainty::Unknown, 1),
         };
         // To confirm that records are missing does not say what was in them.

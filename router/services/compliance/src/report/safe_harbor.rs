@@ -43,7 +43,10 @@ fn counted(count: u64, text: &str) -> Option<String> {
 pub fn assess(totals: &Totals, counted_checks: u64) -> (Vec<v1::Safeguard>, Vec<v1::RecordGap>) {
     let mut process = totals.process.clone();
     // A period without any call has one obstacle instead of a gap for each day.
-    let is_shown = |gap: &&RecordGap| totals.report.calls > 0 || !matches!(gap.missing, MissingRecords::Calls { .. });
+    let is_shown = |gap: &&RecordGap| match gap.missing {
+        MissingRecords::Calls { is_log_missing, .. } => is_log_missing && totals.report.calls > 0,
+        _ => true,
+    };
     let gaps = totals.gaps.iter().filter(is_shown).map(|gap| gap.to_proto(process.add_gap(gap))).collect();
     let both = states(totals, counted_checks).into_iter().zip(processes(totals, &process, counted_checks));
     let merge = |(strict, process): (v1::Safeguard, _)| {

@@ -15,6 +15,8 @@ use crate::html::{NOT_MET, Table, UNDETERMINED, describe_reason};
 use crate::violations::review::Proposal;
 use crate::violations::{UndeterminedCause, ViolationKind};
 
+const MAX_SUMMARY_EXCEPTIONS: usize = 3;
+
 /// Formats times in a report's time zone.
 pub struct Clock(TimeZone);
 
@@ -53,7 +55,7 @@ pub fn result(requirement: &v1::Safeguard) -> (&str, &str) {
 }
 
 /// A sentence for each kind of exception and each obstacle.
-pub fn exceptions(requirement: &v1::Safeguard) -> Vec<String> {
+fn exceptions(requirement: &v1::Safeguard) -> Vec<String> {
     let sentence = |kind: &v1::SafeguardException| {
         let reviews = [(kind.explained, "explained"), (kind.confirmed, "confirmed")].into_iter().filter(|it| it.0 > 0);
         let reviews = Vec::from_iter(reviews.map(|(count, result)| format!("{} {result}", thousands(count))));
@@ -62,6 +64,23 @@ pub fn exceptions(requirement: &v1::Safeguard) -> Vec<String> {
     };
     let evidence = requirement.process.is_empty().then(|| requirement.evidence.clone());
     requirement.exceptions.iter().map(sentence).chain(requirement.obstacles.iter().cloned()).chain(evidence).collect()
+}
+
+/// The sentences that fit on the first page.
+pub fn first_exceptions(requirement: &v1::Safeguard) -> Vec<String> {
+    let mut sentences = exceptions(requirement);
+    if sentences.len() > MAX_SUMMARY_EXCEPTIONS {
+        let others = sentences.split_off(MAX_SUMMARY_EXCEPTIONS - 1);
+        sentences.push(format!("The appendix has {} more kinds.", others.len()));
+    }
+    sentences
+}
+
+/// The evidence for a requirement, with any exceptions that the first page has no room for.
+fn evidence(requirement: &v1::Safeguard, clock: &Clock) -> String {
+    let all = Some(exceptions(requirement)).filter(|sentences| sentences.len() > MAX_SUMMARY_EXCEPTIONS);
+    let all = all.map(|sentences| format!(" All exceptions: {}", sentences.join(" "))).unwrap_or_default();
+    clock.localize(&requirement.evidence) + &all
 }
 
 /// All non-empty tables of the audit section, or none if that section is incomplete.
@@ -95,10 +114,10 @@ pub fn summary_tables(audit: &v1::AuditReport) -> Vec<Table> {
         [name.into()].into_iter().chain(counts).collect()
     };
     let tables = [
-        Table { title: "Violations by kind", head: &["Kind", "Calls"], rows: kinds.collect() },
+        Table { title: "Violations by kind", head: &["Worst finding", "Calls"], rows: kinds.collect() },
         Table {
             title: "State rules, calling hours and consent",
-            head: &["Rule", "Calls", "Broke it", "May have", "Explained"],
+            head: &["Rule", "Calls", "Broken", "Uncertain", "Explained"],
             rows: audit.rules.iter().map(rule).collect(),
         },
     ];
@@ -150,7 +169,11 @@ pub fn detail_tables(audit: &v1::AuditReport) -> Vec<Table> {
         Table {
             title: "Evidence for each requirement",
             head: &["Requirement", "Evidence"],
-            rows: audit.safe_harbor.iter().map(|item| vec![item.requirement.clone(), item.evidence.clone()]).collect(),
+            rows: audit
+                .safe_harbor
+                .iter()
+                .map(|item| vec![item.requirement.clone(), evidence(item, &Clock::new(audit))])
+                .collect(),
         },
         Table {
             title: "Lists",

@@ -28,7 +28,7 @@ use crate::record_gaps::RecordGap;
 use crate::violations::assessment::{FederalAge, OptOutStatus};
 use crate::violations::corrections::{Corrections, UnreadRow};
 use crate::violations::dictionary::{Dictionary, NameTable};
-use crate::violations::events::{EventReader, list_versions, original_added_ms, scrub_id, timed_outcomes};
+use crate::violations::events::{EventReader, is_for_one_call, list_versions, original_added_ms, timed_outcomes};
 use crate::violations::facts::TextHash;
 use crate::violations::{AssessedCall, Conclusion, OpenRequest, ReportItem};
 
@@ -125,7 +125,13 @@ impl Tally {
     }
 
     /// Counts those checks or changes of a block that are in the period.
-    pub fn add_block(&mut self, name: &BlockName, block: &Block, outcomes: &[RecordOutcome], reader: &EventReader) {
+    pub fn add_block(
+        &mut self,
+        (name, block): (&BlockName, &Block),
+        outcomes: &[RecordOutcome],
+        reader: &EventReader,
+        may_be_called: impl Fn(u64) -> bool,
+    ) {
         let (records, kind) = (block.records(), name.partition.kind);
         if kind == RecordKind::Checks && self.calendar.days().contains(&name.partition.day) {
             self.safe_harbor.checks_on_utc_days += records.len() as u64;
@@ -158,9 +164,13 @@ impl Tally {
             };
             let Some(day) = self.calendar.day_of(at_ms) else { continue };
             let counts = by_day.entry(day).or_insert_with(|| vec![0; outcomes.len()]);
-            if head.rows.len() == 1 && !head.id.is_empty() && scrub_id(head.id).is_none() {
-                let is_clear = outcomes[records.row(head.rows.start).1].verdict == "CLEAR";
-                self.unreported.add_checks(at_ms, is_clear.into());
+            let (number, index) = records.row(head.rows.start);
+            if is_for_one_call(head.id, head.rows.len()) && outcomes[index].verdict == "CLEAR" {
+                self.unreported.add_check(at_ms);
+                // The matcher gets only the checks of the other numbers.
+                if !may_be_called(number) {
+                    self.unreported.add_unreported(at_ms);
+                }
             }
             head.rows.for_each(|row| counts[records.row(row).1] += 1);
         }
@@ -251,13 +261,9 @@ impl Tally {
     }
 
     pub fn add_item(&mut self, item: &ReportItem, dictionary: &Dictionary, corrections: &Corrections) {
-        if let ReportItem::Call(AssessedCall { at_ms, .. }) | ReportItem::Skipped(UnreadRow { times: [at_ms, _], .. }) =
-            item
-        {
-            self.unreported.add_row(*at_ms);
-        }
         match item {
             ReportItem::Call(call) => self.add_call(call, dictionary),
+            ReportItem::UnreportedCall { at_ms } => self.unreported.add_unreported(*at_ms),
             ReportItem::Withdrawn(call, import) => {
                 let log = self.call_logs.entry(*import).or_default();
                 log.withdrawn_calls += 1;
@@ -417,6 +423,7 @@ impl Tally {
             age_days: (day - date).get_days().max(0).into(),
         };
         let opt_outs = self.delays.add_to(opt_outs, &mut gaps);
+        report.unreported_calls = self.unreported.total();
         gaps.extend(self.unreported.gaps(*period.times.end(), dnc_clock::now_ms()));
         gaps.extend((safe_harbor.has_erasures || report.erased_checks > 0).then(|| period.erasures()));
         let gaps = Vec::from_iter(gaps.into_iter().map(|gap| period.with_review(gap)));

@@ -1,49 +1,52 @@
-//! Finds the days whose call log seems to be missing: numbers were cleared for calls, but no call of those hours is reported.
+//! Finds the days whose call log seems to be missing: numbers were cleared for single calls, which no log has.
 
 use std::collections::BTreeMap;
 
-use dnc_clock::{DAY_MS, HOUR_MS};
-use foldhash::HashMap;
+use dnc_clock::DAY_MS;
 
 use crate::record_gaps::RecordGap;
 
-/// Fewer checks in a day are tests, or calls that were not placed.
-const MIN_CHECKS: u64 = 10;
+/// Up to this many checks a day are tests, and up to this share are calls that were not placed.
+const MAX_ROUTINE_CHECKS: u64 = 3;
+const MAX_ROUTINE_PERCENT: u64 = 10;
 /// While a period is running, a weekly log is not missing yet.
 const LOG_DELAY_MS: u64 = 8 * DAY_MS;
 
-/// By the hour since 1970.
+/// By UTC day, so that a review applies in every period.
 #[derive(Default)]
-pub struct UnreportedCalls(HashMap<u64, Hour>);
+pub struct UnreportedCalls(BTreeMap<u64, Day>);
 
-#[derive(Clone, Copy, Default)]
-struct Hour {
+#[derive(Default)]
+struct Day {
     checks: u64,
-    last_check_ms: u64,
-    is_reported: bool,
+    unreported: u64,
+    last_unreported_ms: u64,
 }
 
 impl UnreportedCalls {
-    /// Counts CLEAR checks of single numbers that have a call ID.
-    pub fn add_checks(&mut self, at_ms: u64, count: u64) {
-        let hour = self.0.entry(at_ms / HOUR_MS).or_default();
-        (hour.checks, hour.last_check_ms) = (hour.checks + count, hour.last_check_ms.max(at_ms));
+    /// Counts a CLEAR check of one number with a call ID.
+    pub fn add_check(&mut self, at_ms: u64) {
+        self.0.entry(at_ms / DAY_MS).or_default().checks += 1;
     }
 
-    pub fn add_row(&mut self, at_ms: u64) {
-        self.0.entry(at_ms / HOUR_MS).or_default().is_reported = true;
+    /// Notes that such a check has no call.
+    pub fn add_unreported(&mut self, at_ms: u64) {
+        let day = self.0.entry(at_ms / DAY_MS).or_default();
+        (day.unreported, day.last_unreported_ms) = (day.unreported + 1, day.last_unreported_ms.max(at_ms));
     }
 
-    /// One gap for each UTC day, so that a review applies in every period.
+    pub fn total(&self) -> u64 {
+        self.0.values().map(|day| day.unreported).sum()
+    }
+
     pub fn gaps(self, period_end_ms: u64, now_ms: u64) -> impl Iterator<Item = RecordGap> {
-        let mut days = BTreeMap::<u64, (u64, u64)>::new();
-        for hour in self.0.into_values().filter(|hour| !hour.is_reported) {
-            let (checks, last_ms) = days.entry(hour.last_check_ms / DAY_MS).or_default();
-            (*checks, *last_ms) = (*checks + hour.checks, hour.last_check_ms.max(*last_ms));
-        }
-        days.into_values().filter(|(checks, _)| *checks >= MIN_CHECKS).map(move |(checks, last_ms)| {
-            RecordGap::unreported_calls(checks, last_ms, period_end_ms.min(last_ms + LOG_DELAY_MS) < now_ms)
-        })
+        self.0.into_values().filter(|day| day.unreported > 0).map(
+            move |Day { checks, unreported, last_unreported_ms }| {
+                let is_routine = unreported <= MAX_ROUTINE_CHECKS || unreported * 100 <= checks * MAX_ROUTINE_PERCENT;
+                let is_due = period_end_ms.min(last_unreported_ms + LOG_DELAY_MS) < now_ms;
+                RecordGap::unreported_calls(unreported, last_unreported_ms, is_due && !is_routine)
+            },
+        )
     }
 }
 
@@ -53,20 +56,21 @@ mod tests {
     use crate::record_gaps::MissingRecords;
 
     #[test]
-    fn checks_without_a_reported_call_are_a_gap_once_their_log_is_due() {
+    fn checks_without_a_call_show_a_missing_log_once_it_is_due() {
         let day = |days: u64| (100 + days) * DAY_MS;
-        for (name, checks, call_hour, [end, now], expected) in [
-            ("reported", 40, 9, [5, 6], None),
-            ("a few tests", 9, 15, [5, 6], None),
-            ("the period has ended", 40, 15, [5, 6], Some(true)),
-            ("a weekly log", 40, 15, [20, 6], Some(false)),
-            ("an overdue log", 40, 15, [20, 9], Some(true)),
+        for (name, [checks, count], [end, now], is_log_missing) in [
+            ("a few tests", [3, 3], [5, 6], false),
+            ("skipped leads", [100, 10], [5, 6], false),
+            ("one of two dialers", [100, 11], [5, 6], true),
+            ("a small office", [4, 4], [5, 6], true),
+            ("a weekly log", [40, 40], [20, 6], false),
+            ("an overdue log", [40, 40], [20, 9], true),
         ] {
             let mut calls = UnreportedCalls::default();
-            calls.add_checks(day(0) + 9 * HOUR_MS, checks);
-            calls.add_row(day(0) + call_hour * HOUR_MS);
-            let found = calls.gaps(day(end), day(now)).next().map(|gap| gap.missing);
-            assert_eq!(found, expected.map(|is_due| MissingRecords::Calls { is_due }), "{name}");
+            (0..checks).for_each(|_| calls.add_check(day(0)));
+            (0..count).for_each(|_| calls.add_unreported(day(0)));
+            let found = Vec::from_iter(calls.gaps(day(end), day(now)).map(|gap| gap.missing));
+            assert_eq!(found, [MissingRecords::Calls { count, is_log_missing }], "{name}");
         }
     }
 }

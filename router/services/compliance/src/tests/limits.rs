@@ -49,13 +49,13 @@ async fn late_opt_outs_beyond_those_in_memory_still_count() {
 
 #[tokio::test]
 async fn the_evidence_has_room_for_a_call_among_a_thousand_repeats_or_blocked_attempts() {
-    for (not_dialed, note) in [(false, "repeated_reports_omitted"), (true, "checks_omitted")] {
+    for (not_dialed, note) in [(false, "repeated_reports_omitted"), (true, "undialed_attempts_omitted")] {
         let fixture = fixture_with_history().await;
         record_clear_check(&fixture, ANN, None).await;
         report_calls(&fixture, &[ANN]).await;
-        let call = |agent: u32| v1::MadeCall {
+        let call = |agent: u64| v1::MadeCall {
             phone_number: ANN.into(),
-            called_at: format_rfc3339(called_ms()),
+            called_at: format_rfc3339(called_ms() - if not_dialed { agent * 2_000 } else { 0 }),
             agent: agent.to_string(),
             not_dialed,
             ..Default::default()

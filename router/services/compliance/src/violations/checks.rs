@@ -12,7 +12,7 @@ use super::stored::CheckResult;
 use super::{CHECK_VALIDITY_MS, TOLERANCE_MS};
 
 /// A check with a call ID may belong to a call without one if it is at most this much earlier.
-const MAX_CHECK_LEAD_MS: u64 = 3_600_000;
+pub const MAX_CHECK_LEAD_MS: u64 = 3_600_000;
 /// A check may have preceded the ringing if it is at most this much later than a call's start.
 pub const MAX_CHECK_LAG_MS: u64 = 60_000;
 /// Limits the checks with different facts that one call is compared with.

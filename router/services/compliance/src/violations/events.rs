@@ -287,6 +287,7 @@ impl EventReader {
         let (mut contexts, mut checks, mut calls) =
             (vec![None; records.contexts().len()], vec![None; outcomes.len()], vec![None; outcomes.len()]);
         for head in records.heads() {
+            let is_for_one_call = is_for_one_call(head.id, head.rows.len());
             for row in head.rows {
                 let ((number, index), record) = (records.row(row), RecordId(name.index, row));
                 let outcome = &outcomes[index];
@@ -320,7 +321,11 @@ impl EventReader {
                         stored
                     });
                     let call_id = TextHash::new(if head.id.starts_with(SCRUB_ID_PREFIX) { "" } else { head.id });
-                    EventKind::Check(CheckEvent { call_id, facts, stored: StoredCheck { is_before_dialing, ..stored } })
+                    EventKind::Check(CheckEvent {
+                        call_id,
+                        facts,
+                        stored: StoredCheck { is_before_dialing, is_for_one_call, ..stored },
+                    })
                 } else {
                     let read = || {
                         let explanation = self.dictionary.add_explanation(Explanation::new(outcome));
@@ -491,6 +496,11 @@ impl EventKind {
 /// Whether a check only records that a lead file marked its number as do-not-call. It does not count as a scrub.
 pub fn is_lead_mark(call_id: &str) -> bool {
     call_id.ends_with(dnc_files::MARKED_ID_SUFFIX) && call_id.starts_with(SCRUB_ID_PREFIX)
+}
+
+/// Whether a check was made for a call, and not for a batch or a lead file.
+pub fn is_for_one_call(call_id: &str, numbers: usize) -> bool {
+    numbers == 1 && !call_id.is_empty() && !call_id.starts_with(SCRUB_ID_PREFIX)
 }
 
 /// The ID of the scrub that a check with this call ID is part of.

@@ -7,7 +7,7 @@ use dnc_audit::archive::name::RecordId;
 use smallvec::SmallVec;
 
 use super::attempts::{CallCounter, CountedCall};
-use super::checks::Check;
+use super::checks::{Check, MAX_CHECK_LAG_MS, MAX_CHECK_LEAD_MS};
 use super::corrections::{Corrections, UnreadRow};
 use super::dictionary::Dictionary;
 use super::events::{
@@ -45,6 +45,10 @@ pub struct Matcher<'a> {
     last_call_ms: u64,
     /// The time of the last current call that was evaluated.
     last_closed_ms: u64,
+    /// The times of the CLEAR checks whose calls may still follow.
+    awaiting_call: VecDeque<u64>,
+    /// The latest start of the last row of a current call log.
+    last_row_ms: u64,
     open: VecDeque<OpenCall>,
     withdrawn: WithdrawnReports,
     attempts: CallCounter,
@@ -71,6 +75,8 @@ impl<'a> Matcher<'a> {
             dismissed_wrong_numbers: Vec::new(),
             last_call_ms: 0,
             last_closed_ms: 0,
+            awaiting_call: VecDeque::new(),
+            last_row_ms: 0,
             open: VecDeque::new(),
             withdrawn: WithdrawnReports::default(),
             deferred: Vec::new(),
@@ -158,6 +164,7 @@ impl<'a> Matcher<'a> {
 
     fn apply(&mut self, ReportEvent { number, at_ms, record, kind }: ReportEvent) {
         self.close_calls(at_ms.saturating_sub(MAX_SPREAD_MS));
+        self.close_checks(at_ms.saturating_sub(MAX_CHECK_LEAD_MS));
         let records = &mut self.records;
         match kind {
             EventKind::OptOut(entry) | EventKind::Refusal(entry)
@@ -193,6 +200,12 @@ impl<'a> Matcher<'a> {
             EventKind::Check(event) => {
                 records.checks.drain(..records.checks.len().saturating_sub(MAX_RECENT - 1));
                 records.checks.push_back(Check { at_ms, record, event });
+                if event.stored.is_for_one_call
+                    && matches!(event.stored.result, CheckResult::Clear(_))
+                    && at_ms > self.last_row_ms + MAX_CHECK_LAG_MS
+                {
+                    self.awaiting_call.push_back(at_ms);
+                }
                 let ignored = records.opt_outs.iter().map(|(_, opt_out)| opt_out).filter(|opt_out| {
                     matches!(event.stored.result, CheckResult::Clear(_))
                         && opt_out.names.matches(event.facts.names)
@@ -211,6 +224,8 @@ impl<'a> Matcher<'a> {
         }
         self.keep_withdrawn_requests();
         self.close_calls(u64::MAX);
+        self.close_checks(u64::MAX);
+        self.last_row_ms = 0;
         if self.records.stop_requests.len() + self.dismissed_requests.len() > 0 {
             self.close_requests();
         }
@@ -327,6 +342,10 @@ impl<'a> Matcher<'a> {
         }
         let (dictionary, stored) = (self.dictionary, self.dictionary.stored(&new));
         let withdrawal = self.corrections.withdrawal(stored.import, new.reported_ms);
+        if withdrawal.is_none() {
+            self.awaiting_call.clear();
+            self.last_row_ms = latest_start_ms(at_ms, stored.lacks_seconds);
+        }
         let is_same = |(old_ms, _, old): &(u64, RecordId, CallEvent)| {
             let other = dictionary.stored(old);
             let is_same_source =
@@ -353,6 +372,13 @@ impl<'a> Matcher<'a> {
         match known {
             Some(call) => call.reports.push((at_ms, record, new)),
             None => self.open.push_back(OpenCall { reports: SmallVec::from_buf([(at_ms, record, new)]), withdrawal }),
+        }
+    }
+
+    /// Reports the checks from before a time that no call has followed.
+    fn close_checks(&mut self, before_ms: u64) {
+        while let Some(at_ms) = self.awaiting_call.pop_front_if(|at_ms| *at_ms < before_ms) {
+            self.finished.push(ReportItem::UnreportedCall { at_ms });
         }
     }
 

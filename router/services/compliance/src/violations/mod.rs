@@ -90,6 +90,10 @@ pub enum ReportItem {
     Withdrawn(AssessedCall, RequestId),
     Skipped(UnreadRow),
     RequestNotEntered(OpenRequest),
+    /// A check for one call was CLEAR at this time, and no call log has that call.
+    UnreportedCall {
+        at_ms: u64,
+    },
     /// A check was CLEAR this long after the request of an opt-out that was in force.
     ClearAfterOptOut {
         at_ms: u64,
@@ -136,7 +140,7 @@ impl ReportItem {
         let [first_ms, last_ms] = match self {
             Self::Call(call) | Self::Withdrawn(call, _) => [call.at_ms; 2],
             Self::Skipped(row) => row.times,
-            Self::ClearAfterOptOut { at_ms, .. } => [*at_ms; 2],
+            Self::ClearAfterOptOut { at_ms, .. } | Self::UnreportedCall { at_ms } => [*at_ms; 2],
             Self::RequestNotEntered(request) => request.times,
         };
         first_ms <= *times.end() && *times.start() <= last_ms

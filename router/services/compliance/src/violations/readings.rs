@@ -408,7 +408,13 @@ impl Reading<'_> {
         let stored = match result.verdict {
             verdict if verdict.is_opted_out() => OptOutStatus::InForce,
             _ if is_pending => OptOutStatus::Requested,
-            StoredVerdict::Undetermined(cause) if cause != UndeterminedCause::ListDeleted => OptOutStatus::Unknown,
+            // A log that has the call's check also has the opt-outs of that time.
+            StoredVerdict::Undetermined(cause)
+                if cause != UndeterminedCause::ListDeleted
+                    && (cause != UndeterminedCause::BeforeHistory || result.check.is_none()) =>
+            {
+                OptOutStatus::Unknown
+            }
             _ if case.has_other_campaign_opt_out => OptOutStatus::OtherCampaign,
             _ => OptOutStatus::None,
         };

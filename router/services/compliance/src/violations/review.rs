@@ -156,7 +156,7 @@ impl AssessedCall {
     pub fn finding_id(&self) -> FindingId {
         let result = &self.result;
         let codes = [result.violations.codes(), result.doubts.codes(), result.warnings().map(String::from).collect()];
-        let records = self.other_reports.iter().chain(&result.check).map(RecordId::to_string);
+        let records = result.check.iter().map(RecordId::to_string);
         let facts = Vec::from_iter(codes.into_iter().flatten().chain(records)).join(" ");
         FindingId::new(self.at_ms, &format!("{} {} {:x} {facts}", self.record, self.at_ms, self.requests_hash))
     }

@@ -157,6 +157,7 @@ pub struct StoredCheck {
     pub is_faultless: bool,
     /// Whether the federal list is a reason for its verdict.
     pub is_on_federal_list: bool,
+    pub is_for_one_call: bool,
     /// See [`convert::BEFORE_DIALING`].
     pub is_before_dialing: bool,
     /// Whether an exemption overrode a listing.
@@ -414,6 +415,7 @@ impl StoredCheck {
                     .iter()
                     .all(|name| compliance(outcome, name) <= Some(Compliance::Compliant)),
             is_on_federal_list: outcome.reasons.iter().any(|reason| reason == Reason::FederalDncRegistry.as_str()),
+            is_for_one_call: false,
             is_before_dialing: false,
             overrides_listing: !outcome.detail("ground").is_empty(),
             is_exempt: !outcome.detail("ground").is_empty()

@@ -89,3 +89,20 @@ async fn the_evidence_names_the_lead_file_and_omits_the_notes_of_other_numbers()
     ensure!(noted.contains("may be about this number"), "{noted}");
     cli.dev.stop().await
 }
+
+#[tokio::test]
+async fn a_call_that_was_cleared_is_counted_until_a_log_has_it() -> Result<()> {
+    let cli = start().await?;
+    cli.run("check 3125559003 3125559004")?;
+    for line in 1..=2 {
+        cli.run(&format!("check 312555900{line} --call-id c{line}"))?;
+    }
+    let now = Timestamp::now();
+    cli.write("old.csv", &format!("phone,time\n3125559001,{:.3}\n", now - jiff::SignedDuration::from_mins(5)))?;
+    cli.run("calls import old.csv")?;
+    cli.expect_output("report", "Calls that were cleared, but are in no call log: 2.")?;
+    cli.write("new.csv", &format!("phone,time\n3125559001,{now:.3}\n3125559002,{now:.3}\n"))?;
+    cli.run("calls import new.csv")?;
+    assert_eq!(report(&cli)?["unreported_calls"], json!(null));
+    cli.dev.stop().await
+}

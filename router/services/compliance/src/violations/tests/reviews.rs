@@ -124,3 +124,11 @@ fn a_consent_between_a_listed_scrub_and_the_call_proposes_a_review() {
         assert_eq!((call.proposal.is_some(), call.result.is_violation()), (is_proposed, true));
     }
 }
+
+#[test]
+fn the_same_call_in_a_later_log_keeps_its_finding() {
+    let first = call(CALLED_MS, "c", LISTED);
+    let later = call(CALLED_MS, "c", StoredVerdict::Undetermined(UndeterminedCause::ListDeleted));
+    let [once, twice] = [vec![first.clone()], vec![first, later]].map(|events| assessed_calls(events).remove(0));
+    assert_eq!((once.finding_id(), twice.other_reports.len()), (twice.finding_id(), 1));
+}

@@ -78,7 +78,10 @@ fn after_a_restore_a_scrub_shows_the_lists_but_not_the_policies() {
         let gone = StoredVerdict::Undetermined(UndeterminedCause::BeforeHistory);
         let result =
             assessed_calls([check(CALLED_MS - DAY_MS, "", brand(""), scrub), call(CALLED_MS, "c", gone)])[0].result;
-        assert_eq!(result.verdict == StoredVerdict::Clear, is_clear);
+        assert_eq!(
+            (result.verdict == StoredVerdict::Clear, result.opt_out),
+            (is_clear, assessment::OptOutStatus::None)
+        );
         assert_eq!(result.conclusion(), Conclusion::Undetermined(UndeterminedCause::BeforeHistory));
     }
 }
