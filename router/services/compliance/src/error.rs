@@ -43,6 +43,10 @@ pub enum Error {
     #[error("no written DNC policy is stored for this day")]
     #[failure(kind = NotFound, code = "policy_document_not_found")]
     NoPolicyDocument,
+    /// Reference: The audit log lacks a part of the written DNC policy; store the document again.
+    #[error("the audit log lacks a part of the written DNC policy; store the document again")]
+    #[failure(kind = Precondition, code = "policy_document_incomplete")]
+    IncompletePolicyDocument,
 }
 
 impl From<tokio::task::JoinError> for Error {

@@ -121,7 +121,9 @@ impl ComplianceService {
             .await?;
             let content = String::from_iter(parts.into_values());
             let is_whole = STANDARD.decode(&content).is_ok_and(|bytes| hex(&sha256(&bytes)) == version.sha256);
-            is_whole.then(|| v1::PolicyDocument { content, ..version.to_proto() }).ok_or(Error::NoPolicyDocument)
+            is_whole
+                .then(|| v1::PolicyDocument { content, ..version.to_proto() })
+                .ok_or(Error::IncompletePolicyDocument)
         };
         self.audit.run_job(self.audit.acquire_slot(Account::Tenant(tenant))?, JOB_TIMEOUT, work).await
     }

@@ -89,6 +89,15 @@ impl RecordGap {
         Self { last_change_ms: last_check_ms, ..Self::new(last_check_ms, &day, "unreported", missing, message) }
     }
 
+    /// No call was reported from `start_ms` until the day `next_day_ms`, if any. A review must be later than `due_ms`.
+    pub fn pause(start_ms: u64, next_day_ms: Option<u64>, due_ms: u64, is_log_missing: bool) -> Self {
+        let until = next_day_ms.map_or("on".into(), |ms| format!("to {}", utc_date(ms - 1)));
+        let message =
+            format!("no calls were reported from {} {until} (UTC), so a call log may be missing", utc_date(start_ms));
+        let missing = MissingRecords::Calls { count: 1, is_log_missing };
+        Self { last_change_ms: due_ms, ..Self::new(start_ms, &start_ms.to_string(), "no_calls", missing, message) }
+    }
+
     /// `examples` are some of their numbers.
     pub fn late_opt_outs(count: u64, last_added_ms: u64, examples: &BTreeSet<u64>) -> Self {
         let message = format!(
@@ -105,6 +114,7 @@ impl RecordGap {
         match self.missing {
             MissingRecords::Checks => "A crash or an overload lost some records of scrubs",
             MissingRecords::Late(_) => "Opt-outs entered more than 14 days late",
+            _ if self.kind == "no_calls" => "A week or more without a reported call",
             MissingRecords::Calls { .. } => "Calls that were cleared, but are in no call log",
             _ if self.kind == "erased" => "Records erased on request",
             MissingRecords::LaterOptOuts => "A later gap in the audit log",

@@ -56,6 +56,15 @@ async fn the_gate_allows_three_calls_and_checks_only_read() -> Result<()> {
 }
 
 #[tokio::test]
+async fn a_released_attempt_is_not_missing_from_the_call_log() -> Result<()> {
+    let cli = start("enforce").await?;
+    assert_eq!((dial(&cli, FLORIDA, "call_id=a", 1).await?, dial(&cli, ILLINOIS, "call_id=b", 1).await?), (1, 1));
+    cli.run(&format!("calls not-dialed {FLORIDA} --call-id a"))?;
+    cli.expect_output("report", "Calls that were cleared, but are in no call log: 1.")?;
+    Ok(())
+}
+
+#[tokio::test]
 async fn report_mode_counts_and_a_campaign_limit_covers_calls_without_a_campaign() -> Result<()> {
     let cli = start("report").await?;
     cli.run("policy add-attempts 2 --hours 168 --campaign solar --citation policy")?;

@@ -19,7 +19,8 @@ use super::ReportedCall;
 use super::details::{CALL, FIRST_NOTE_AT, IMPORT_ID, PROCESS, TIME_PRECISION, UNKNOWN_DISPOSITION};
 use crate::ComplianceService;
 use crate::period::Period;
-use crate::violations::events::{EventContext, decode_outcomes};
+use crate::violations::event_reader::EventContext;
+use crate::violations::events::decode_outcomes;
 
 /// Reports and dismissals treat all direct calls as one import with this ID and name.
 pub const DIRECT_ID: RequestId = RequestId(0);

@@ -46,7 +46,8 @@ use crate::calls::details::{
 use crate::calls::history::query_history;
 use crate::period::{Period, unread_note};
 use crate::violations::corrections::UnreadRow;
-use crate::violations::events::{self, EventReader, ReportEvent};
+use crate::violations::event_reader::EventReader;
+use crate::violations::events::{self, ReportEvent};
 use crate::violations::matcher::Matcher;
 use crate::violations::{AssessedCall, CHECK_VALIDITY_DAYS, Conclusion, ReportItem};
 use crate::{ComplianceService, Error};

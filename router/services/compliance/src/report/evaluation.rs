@@ -9,7 +9,7 @@ use std::sync::Arc;
 use dnc_audit::Error;
 use dnc_audit::archive::name::BlockName;
 use dnc_audit::archive::{Log, Omissions, ScanScope};
-use dnc_audit::convert::millis;
+use dnc_audit::convert::{midnight_ms, millis};
 use dnc_clock::DAY_MS;
 use dnc_core::base::ids::TenantId;
 use dnc_core::number::generate::mix;
@@ -26,7 +26,8 @@ use crate::ComplianceService;
 use crate::calendar::Calendar;
 use crate::period::{Period, is_restore};
 use crate::record_gaps::RecordGap;
-use crate::violations::events::{self, EventReader, ReportEvent};
+use crate::violations::event_reader::EventReader;
+use crate::violations::events::{self, ReportEvent};
 use crate::violations::matcher::Matcher;
 use crate::violations::{AssessedCall, CHECK_VALIDITY_DAYS, MAX_SPREAD_MS, ReportItem};
 
@@ -45,6 +46,16 @@ pub struct PeriodEvaluation {
     events: Sorter<ReportEvent>,
     /// The totals of the period.
     pub tally: Tally,
+}
+
+/// Whether the evaluation needs a record.
+#[derive(PartialEq)]
+enum Relevance {
+    None,
+    IfCalled,
+    Always,
+    /// It also needs the checks of the record's number.
+    WithChecks,
 }
 
 impl Sortable for ReportEvent {
@@ -70,7 +81,7 @@ impl ComplianceService {
         };
         let chosen_start_ms = (!has_default_start).then(|| times.start() + DAY_MS - 1);
         let mut period = self.start_period((log, behind), dir, times.clone(), chosen_start_ms).await?;
-        let (calls, changes, mut call_omissions, mut amendment_omissions) = {
+        let (calls, changes, call_days, mut call_omissions, mut amendment_omissions) = {
             let inventory = self.audit.archiver()?.inventory(log).await?;
             let scope = |kind| ScanScope::new(dir, days.clone(), Some(kind));
             let count =
@@ -85,12 +96,17 @@ impl ComplianceService {
                 });
                 omissions
             });
-            (count(RecordKind::Calls), count(RecordKind::Changes), call_omissions, amendment_omissions)
+            let all_days =
+                inventory.records_per_day(&ScanScope::new(dir, Date::MIN..=Date::MAX, Some(RecordKind::Calls)));
+            let call_days =
+                all_days.into_iter().filter(|(_, calls)| *calls > 0).map(|(day, _)| midnight_ms(day)).collect();
+            (count(RecordKind::Calls), count(RecordKind::Changes), call_days, call_omissions, amendment_omissions)
         };
         let is_after_period = |gap: &Gap| millis(gap.from) > *times.end();
         call_omissions.gaps.retain(|gap| !is_after_period(gap));
         amendment_omissions.gaps.retain(|gap| !(is_after_period(gap) && is_restore(gap)));
         let mut tally = Tally::new(calendar.clone(), &call_omissions.gaps);
+        tally.call_days = call_days;
         let later = amendment_omissions.gaps.iter().filter(|gap| is_after_period(gap) && gap.cause == GapCause::Lost);
         let in_log = call_omissions.gaps.iter().chain(later).map(|gap| RecordGap::in_log(gap, is_after_period(gap)));
         tally.gaps.extend(in_log.chain(period.closures()));
@@ -173,19 +189,27 @@ impl PeriodEvaluation {
         } else {
             MAX_SPREAD_MS
         };
-        let wanted = |number: u64, at_ms: u64| match name.partition.kind {
-            RecordKind::Calls if at_ms + margin_ms < *times.start() => {
-                has_limits && called_numbers.contains_hash(mix(number))
+        let relevance = |at_ms: u64| match name.partition.kind {
+            RecordKind::Calls if at_ms + margin_ms < *times.start() && has_limits => Relevance::IfCalled,
+            RecordKind::Calls if at_ms + margin_ms < *times.start() || at_ms > times.end() + margin_ms => {
+                Relevance::None
             }
-            RecordKind::Calls if at_ms > times.end() + margin_ms => false,
-            RecordKind::Checks => at_ms <= times.end() + MAX_SPREAD_MS && called_numbers.contains_hash(mix(number)),
+            RecordKind::Checks if at_ms > times.end() + MAX_SPREAD_MS => Relevance::None,
+            RecordKind::Checks => Relevance::IfCalled,
             // An earlier request that never became an opt-out counts even if its number was not called.
-            RecordKind::Changes if !times.contains(&at_ms) => true,
+            RecordKind::Changes if !times.contains(&at_ms) => Relevance::Always,
             // The opt-outs of the period are compared with later checks, whether their numbers were called or not.
-            RecordKind::Calls | RecordKind::Changes => {
-                called_numbers.insert_hash(mix(number));
-                true
-            }
+            RecordKind::Calls | RecordKind::Changes => Relevance::WithChecks,
+        };
+        // In a loop of their own, the filter's cache misses overlap.
+        let records = block.records();
+        for head in records.heads().filter(|head| relevance(head.at_ms) == Relevance::WithChecks) {
+            head.rows.for_each(|row| _ = called_numbers.insert_hash(mix(records.row(row).0)));
+        }
+        let wanted = |number: u64, at_ms: u64| match relevance(at_ms) {
+            Relevance::None => false,
+            Relevance::IfCalled => called_numbers.contains_hash(mix(number)),
+            Relevance::Always | Relevance::WithChecks => true,
         };
         reader.read((name, block), &outcomes, wanted, |event| events.push(event))
     }

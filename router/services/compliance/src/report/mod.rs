@@ -5,6 +5,7 @@ mod chart;
 mod delays;
 mod evaluation;
 pub mod page;
+mod pauses;
 mod process;
 mod reviews;
 mod safe_harbor;

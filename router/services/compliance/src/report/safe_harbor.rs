@@ -11,6 +11,7 @@ use super::process::{ProcessTally, Requirement};
 use super::tally::Totals;
 use crate::html::{DISMISSED_REQUESTS, REQUESTS_NOT_ENTERED, UNREAD_NOTES};
 use crate::record_gaps::{MissingRecords, RecordGap};
+use crate::violations::review::ReviewResult;
 
 /// The requirements that no record of this system shows.
 pub const NOT_ASSESSED: [&str; 5] = [
@@ -114,7 +115,10 @@ fn processes(totals: &Totals, process: &ProcessTally, counted_checks: u64) -> [v
     ]
 }
 
-fn states(Totals { report, safe_harbor: facts, period, .. }: &Totals, counted_checks: u64) -> Vec<v1::Safeguard> {
+fn states(
+    Totals { report, safe_harbor: facts, period, gaps: record_gaps, .. }: &Totals,
+    counted_checks: u64,
+) -> Vec<v1::Safeguard> {
     let opt_outs = report.opt_outs.unwrap_or_default();
     let (recorded, calls, gaps) = (report.checks + report.erased_checks, report.calls, report.gaps.len());
     let uncovered = when(!period.coverage_notes().is_empty(), UNCOVERED);
@@ -123,7 +127,12 @@ fn states(Totals { report, safe_harbor: facts, period, .. }: &Totals, counted_ch
         counted(period.corrections.unfinished_logs().count() as u64, UNFINISHED_LOGS),
         counted(facts.unread_rows, UNREAD_ROWS),
     ];
+    let lacks_log = |gap: &RecordGap| {
+        matches!(gap.missing, MissingRecords::Calls { is_log_missing: true, .. })
+            && gap.review_result() != Some(ReviewResult::Explained)
+    };
     let missing_opt_outs = [
+        when(calls > 0 && record_gaps.iter().any(lacks_log), "A call log of this period seems to be missing."),
         when(calls == 0, "The records have no call that counts in this period."),
         when(facts.lacks_opt_outs, "Opt-out records of this period or later may be missing."),
         when(period.lacks_earlier_requests(), EARLIER_REQUESTS),

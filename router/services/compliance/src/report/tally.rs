@@ -14,6 +14,7 @@ use dnc_proto::v1;
 use jiff::civil::Date;
 
 use super::delays::EntryDelays;
+use super::pauses;
 use super::process::ProcessTally;
 use super::reviews::ReviewTally;
 use super::unreported::UnreportedCalls;
@@ -28,7 +29,8 @@ use crate::record_gaps::RecordGap;
 use crate::violations::assessment::{FederalAge, OptOutStatus};
 use crate::violations::corrections::{Corrections, UnreadRow};
 use crate::violations::dictionary::{Dictionary, NameTable};
-use crate::violations::events::{EventReader, is_for_one_call, list_versions, original_added_ms, timed_outcomes};
+use crate::violations::event_reader::EventReader;
+use crate::violations::events::{is_for_one_call, list_versions, original_added_ms, timed_outcomes};
 use crate::violations::facts::TextHash;
 use crate::violations::{AssessedCall, Conclusion, OpenRequest, ReportItem};
 
@@ -52,6 +54,8 @@ pub struct Tally {
     reviews: ReviewTally,
     unreported: UnreportedCalls,
     pub gaps: Vec<RecordGap>,
+    /// The starts of all UTC days that have a call, in any period.
+    pub call_days: Vec<u64>,
     call_logs: BTreeMap<RequestId, v1::CallLogStatus>,
     /// The count of calls for each set of missing fields.
     calls_missing: BTreeMap<u16, u64>,
@@ -117,6 +121,7 @@ impl Tally {
             reviews: Default::default(),
             unreported: Default::default(),
             gaps: Vec::new(),
+            call_days: Vec::new(),
             call_logs: Default::default(),
             calls_missing: Default::default(),
             missing: Default::default(),
@@ -164,8 +169,10 @@ impl Tally {
             };
             let Some(day) = self.calendar.day_of(at_ms) else { continue };
             let counts = by_day.entry(day).or_insert_with(|| vec![0; outcomes.len()]);
-            let (number, index) = records.row(head.rows.start);
-            if is_for_one_call(head.id, head.rows.len()) && outcomes[index].verdict == "CLEAR" {
+            if is_for_one_call(head.id, head.rows.len())
+                && let (number, index) = records.row(head.rows.start)
+                && outcomes[index].verdict == "CLEAR"
+            {
                 self.unreported.add_check(at_ms);
                 // The matcher gets only the checks of the other numbers.
                 if !may_be_called(number) {
@@ -424,6 +431,8 @@ impl Tally {
         };
         let opt_outs = self.delays.add_to(opt_outs, &mut gaps);
         report.unreported_calls = self.unreported.total();
+        let has_gate = self.unreported.covers(report.calls);
+        gaps.extend(pauses::find(&self.call_days, has_gate, &period.times, dnc_clock::now_ms()));
         gaps.extend(self.unreported.gaps(*period.times.end(), dnc_clock::now_ms()));
         gaps.extend((safe_harbor.has_erasures || report.erased_checks > 0).then(|| period.erasures()));
         let gaps = Vec::from_iter(gaps.into_iter().map(|gap| period.with_review(gap)));

@@ -10,7 +10,7 @@ use crate::record_gaps::RecordGap;
 const MAX_ROUTINE_CHECKS: u64 = 3;
 const MAX_ROUTINE_PERCENT: u64 = 10;
 /// While a period is running, a weekly log is not missing yet.
-const LOG_DELAY_MS: u64 = 8 * DAY_MS;
+pub const LOG_DELAY_MS: u64 = 8 * DAY_MS;
 
 /// By UTC day, so that a review applies in every period.
 #[derive(Default)]
@@ -33,6 +33,12 @@ impl UnreportedCalls {
     pub fn add_unreported(&mut self, at_ms: u64) {
         let day = self.0.entry(at_ms / DAY_MS).or_default();
         (day.unreported, day.last_unreported_ms) = (day.unreported + 1, day.last_unreported_ms.max(at_ms));
+    }
+
+    /// Whether so many of the calls were cleared one by one that their checks would show a missing log.
+    pub fn covers(&self, calls: u64) -> bool {
+        let reported = self.0.values().map(|day| day.checks.saturating_sub(day.unreported)).sum::<u64>();
+        reported * 100 >= calls * (100 - MAX_ROUTINE_PERCENT)
     }
 
     pub fn total(&self) -> u64 {

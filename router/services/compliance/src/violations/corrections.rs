@@ -14,7 +14,8 @@ use dnc_proof::facts::{Fact, RecordContext, RecordOutcome};
 use foldhash::HashMap;
 use jiff::civil::Date;
 
-use super::events::{EventContext, StopRequest};
+use super::event_reader::EventContext;
+use super::events::StopRequest;
 use super::facts::TextHash;
 use super::identity::RowIdentity;
 use crate::calls::RowKind;

@@ -7,7 +7,8 @@ use dnc_proof::facts::Fact;
 use foldhash::HashMap;
 
 use super::addresses::CheckAddresses;
-use super::events::{CallEvent, EventContext, StoredCallRef};
+use super::event_reader::EventContext;
+use super::events::{CallEvent, StoredCallRef};
 use super::explanation::Explanation;
 use super::facts::{ScopeHash, StatedFacts, TextHash};
 use super::profiles::ProfileSet;

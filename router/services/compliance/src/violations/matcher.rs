@@ -196,6 +196,7 @@ impl<'a> Matcher<'a> {
             EventKind::Answer(answer) => records.answers.push((answer.0, answer.1)),
             EventKind::Exemption(exemption) => records.exemptions.push((record, *exemption)),
             EventKind::Review(review) => records.reviews.push(*review),
+            EventKind::NotDialed => _ = self.awaiting_call.pop_back(),
             EventKind::Call(call) => self.add_report(at_ms, record, call),
             EventKind::Check(event) => {
                 records.checks.drain(..records.checks.len().saturating_sub(MAX_RECENT - 1));
@@ -231,7 +232,9 @@ impl<'a> Matcher<'a> {
         }
         self.dismissed_requests.clear();
         self.dismissed_wrong_numbers.clear();
-        self.withdrawn = WithdrawnReports::default();
+        if !self.withdrawn.is_empty() {
+            self.withdrawn = WithdrawnReports::default();
+        }
         self.last_call_ms = 0;
         self.records.wrong_numbers.clear();
         self.records.opt_outs.clear();
@@ -402,9 +405,10 @@ impl<'a> Matcher<'a> {
                         let main =
                             CallReport { at_ms: *at_ms, record: *record, event, stored: self.dictionary.stored(event) };
                         let mut counted = CountedCall::new(main, &assessed.result.facts, call.withdrawal.is_some());
-                        self.withdrawn
-                            .matching(self.dictionary, main)
-                            .for_each(|old| counted.doubt_omitted_facts(main, old));
+                        if !self.withdrawn.is_empty() {
+                            let corrected = self.withdrawn.matching(self.dictionary, main);
+                            corrected.for_each(|old| counted.doubt_omitted_facts(main, old));
+                        }
                         self.attempts.add_call(counted, main.stored, &self.records, &mut assessed.result);
                     }
                     if is_current {

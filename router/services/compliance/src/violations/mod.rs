@@ -1,6 +1,6 @@
 //! Decides whether each call is a violation, for both the report and the evidence. Does no I/O.
 //!
-//! [`events`] and [`stored`] parse the audit records, and [`matcher`] groups them by call. [`checks`] finds a call's
+//! [`event_reader`] and [`stored`] parse the audit records, and [`matcher`] groups them by call. [`checks`] finds a call's
 //! checks, and [`facts`] merges what they state. [`readings`] evaluates every reading that those facts allow, and
 //! [`assessment`] keeps what all readings agree on. If they disagree, the call is undetermined.
 
@@ -11,6 +11,7 @@ mod checks;
 mod codes;
 pub mod corrections;
 pub mod dictionary;
+pub mod event_reader;
 pub mod events;
 mod explanation;
 pub mod facts;

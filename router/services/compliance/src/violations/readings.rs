@@ -61,6 +61,9 @@ pub fn call_id<'a>(reports: &[CallReport<'a>]) -> &'a str {
 impl NumberRecords {
     /// Evaluates a call from its reports, oldest first. A later report can add facts, but never clears a violation.
     pub fn assess(&self, reports: &[CallReport<'_>]) -> Assessment {
+        if reports.len() == 1 {
+            return self.assess_merged(reports);
+        }
         let merged = self.assess_merged(reports);
         let mut earlier = (1..reports.len().min(MAX_STEPS))
             .filter(|_| !merged.is_violation())
@@ -112,9 +115,16 @@ impl NumberRecords {
                     CheckWindow { checks: &self.checks, at_ms: checked_ms, call_id: TextHash::new(call_id(reports)) };
                 Reading { records: self, reports, base, at_ms, window }.assess(facts)
             };
-            Assessment::of_any(base.time_cause(), self.moments(base).into_iter().map(at))
+            match self.moments(base)[..] {
+                [at_ms] => at(at_ms),
+                ref moments => Assessment::of_any(base.time_cause(), moments.iter().copied().map(at)),
+            }
         };
-        Assessment::of_any(UndeterminedCause::Address, bases.into_iter().map(assess))
+        // Most calls have one reading, which is then not copied.
+        match bases[..] {
+            [base] => assess(base),
+            _ => Assessment::of_any(UndeterminedCause::Address, bases.iter().copied().map(assess)),
+        }
     }
 
     /// The times at which a call may have started, as far as the log can tell them apart.

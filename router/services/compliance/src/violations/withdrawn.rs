@@ -44,8 +44,11 @@ impl WithdrawnReports {
 
     /// Evaluates a current call with and without the facts that its withdrawn reports had.
     pub fn assess(&self, records: &NumberRecords, dictionary: &Dictionary, reports: &[CallReport<'_>]) -> Assessment {
+        if self.0.is_empty() {
+            return records.assess(reports);
+        }
         let mut result = records.assess(reports);
-        if self.0.is_empty() || result.is_violation() {
+        if result.is_violation() {
             return result;
         }
         if self.0.len() == MAX_REPORTS {

@@ -106,3 +106,21 @@ async fn a_call_that_was_cleared_is_counted_until_a_log_has_it() -> Result<()> {
     assert_eq!(report(&cli)?["unreported_calls"], json!(null));
     cli.dev.stop().await
 }
+
+#[tokio::test]
+async fn a_week_without_calls_needs_its_log_or_one_review() -> Result<()> {
+    let cli = start().await?;
+    let ago = |days: i64| Timestamp::now() - jiff::SignedDuration::from_hours(24 * days);
+    let rows = [30, 29, 28, 20, 14, 8, 2].map(|days| format!("3125559001,{:.0}\n", ago(days)));
+    cli.write("cdr.csv", &format!("phone,time\n{}", rows.concat()))?;
+    cli.run("calls import cdr.csv")?;
+    let command = format!("report -o json --start-date {}", dnc_tests::ordinary::days_ago(30));
+    let gap = || anyhow::Ok(first_json(&cli.run(&command)?)?["audit"]["record_gaps"].take());
+    let gaps = gap()?;
+    assert_eq!((gaps.as_array().map(Vec::len), &gaps[0]["kind"]), (Some(1), &json!("no_calls")));
+    assert_eq!(gaps[0]["needs_review"], json!(true));
+    let id = gaps[0]["finding_id"].as_str().unwrap_or_default();
+    cli.run(&format!("calls review {id} --explained --reason closed --reference calendar --reviewed-by kim"))?;
+    assert_eq!(gap()?[0]["needs_review"], json!(false));
+    cli.dev.stop().await
+}
