@@ -20,6 +20,7 @@ make bench runs the microbenchmarks, then load-tests a single-process cluster. m
   national     a list the size of the National DNC Registry on 3 replicas, into docs/performance.md; needs 20 GB of disk
   opt-outs     the cost of opt-outs as they grow, into docs/capacity.md. Option: SIZES=100000,1000000
   scaling      throughput, cost per check and idle cost up to 24 nodes, into docs/capacity.md; needs root
+  tenants      the cost of up to 10,000 tenants on one server. Option: SIZES=100,1000
 TEXT
 }
 
@@ -69,7 +70,7 @@ case "$name" in
         ;;
     exemptions | opt-outs) run_dnc_bench opt-outs --kind "$name" ${SIZES:+--sizes "$SIZES"} --markdown docs/capacity.md "${arguments[@]}" ;;
     growth) run_dnc_bench growth --markdown docs/capacity.md "${arguments[@]}" ;;
-    import) run_script import ;;
+    import | tenants) run_script "$name" ;;
     listeners)
         tools/setup.sh --bench
         PATH="$PATH:$target/valkey/bin:/usr/sbin" run_dnc_bench listeners --markdown docs/performance.md "${arguments[@]}"

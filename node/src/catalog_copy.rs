@@ -1,7 +1,7 @@
 //! The node's on-disk copy of the catalog (the cluster metadata). A node that starts while the meta group is down
 //! serves from this copy and shares it with routers.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use dnc_consensus::Store;
 use dnc_core::codec;
@@ -13,6 +13,9 @@ use crate::Error;
 const CATALOG_KEY: &[u8] = b"node/catalog";
 /// After each write, pause for this multiple of the write's duration.
 const PAUSE_FACTOR: u32 = 4;
+/// And for this long for each tenant, key, user and rule: 5 minutes with 10,000 busy tenants. A node whose copy is
+/// outdated gets the catalog from the meta group or a router before it serves.
+const PAUSE_PER_ENTRY: Duration = Duration::from_millis(6);
 
 /// Loads the copy saved by an earlier run, if any, into the cache.
 pub fn load(store: &Store, cache: &CatalogCache) -> Result<(), Error> {
@@ -32,7 +35,7 @@ pub async fn save_loop(store: Store, cache: CatalogCache, stop: CancellationToke
     let mut saved_revision = 0;
     loop {
         let snapshot = cache.get();
-        let started = Instant::now();
+        let (started, entries) = (Instant::now(), snapshot.catalog.entry_count() as u32);
         if snapshot.catalog.revision > saved_revision {
             saved_revision = snapshot.catalog.revision;
             let store = store.clone();
@@ -45,7 +48,7 @@ pub async fn save_loop(store: Store, cache: CatalogCache, stop: CancellationToke
             return;
         }
         // Throttle, so that a large catalog that changes often does not saturate the disk.
-        let pause = started.elapsed() * PAUSE_FACTOR;
+        let pause = started.elapsed() * PAUSE_FACTOR + PAUSE_PER_ENTRY * entries;
         stop.run_until_cancelled(tokio::time::sleep(pause)).await;
         tokio::select! {
             () = stop.cancelled() => {}

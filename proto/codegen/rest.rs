@@ -168,7 +168,7 @@ impl Handler {
         write!(self.parameters, "{header}, ")?;
         write!(self.arguments, "Params(request): Params<{header}>, headers: HeaderMap, body: HttpBody")?;
         self.request_body += r#"request_body(content((inline(Binary) = "application/octet-stream"))), "#;
-        self.statements += "let chunks = upload::chunks(&headers, body)?;\n";
+        self.statements += "let chunks = upload::chunks(&call, &headers, body)?;\n";
         self.statements += "let file = upload::receive(&call, &request, chunks).await.map_err(parameter_problem)?;\n";
         Ok(())
     }

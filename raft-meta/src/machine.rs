@@ -11,10 +11,6 @@ use parking_lot::Mutex;
 use crate::published_catalog::PublishedCatalog;
 use crate::stored::{Layout, LoadError, Writes};
 
-/// A change that would grow the encoded catalog beyond this size is rejected. The limit is part of the state machine,
-/// so all voters must use the same value.
-const MAX_CATALOG_BYTES: usize = 24 << 20;
-
 /// Applies committed changes and publishes the resulting catalogs.
 pub struct CatalogMachine {
     published: Arc<PublishedCatalog>,
@@ -84,7 +80,7 @@ fn evaluate_change(before: &Catalog, layout: Layout, command: &[u8]) -> Result<A
         return Ok((decision, None));
     }
     let writes = layout.writes(before, &mut catalog);
-    if writes.bytes > MAX_CATALOG_BYTES {
+    if writes.bytes > catalog.max_bytes() {
         let full = CatalogRejection::Full("bytes".into());
         return Ok((Decision::Rejected(full), None));
     }
@@ -119,7 +115,7 @@ mod tests {
     fn change_beyond_size_limit_is_rejected() {
         let catalog = CatalogBuilder::new(BootstrapConfig { shards: 16, ..CONFIG }).build();
         let (decision, changed) =
-            evaluate_change(&catalog, Layout::default(), &register(1, "z".repeat(MAX_CATALOG_BYTES)))
+            evaluate_change(&catalog, Layout::default(), &register(1, "z".repeat(catalog.max_bytes())))
                 .expect("the change should decode");
         assert_eq!(decision, Decision::Rejected(CatalogRejection::Full("bytes".into())));
         assert!(changed.is_none());

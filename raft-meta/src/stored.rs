@@ -1,4 +1,4 @@
-//! The catalog's key layout in the meta group's state. Tenants, rules, API keys and audit records number in the
+//! The catalog's key layout in the meta group's state. Tenants, rules, API keys, users and audit records number in the
 //! thousands, so each is split out under its own key, and a change writes only those that it modifies. The rest of the
 //! catalog, its base, is written as a whole.
 //!
@@ -6,6 +6,7 @@
 //! | --- | --- |
 //! | `catalog/`, part | one part of the encoded base |
 //! | `tenant/`, `rule/`, `key/`, ID | a tenant, rule or API key |
+//! | `user/`, name | a user, from feature level 7 |
 //! | `waiting/`, revision | a change that is not in the audit archive yet |
 //! | `history/`, revision | a past change to the lists, tenants or rules that checks use |
 //! | `restoring/tenant/`, `restoring/rule/`, ID | a tenant or rule staged by a restore that is not active yet |
@@ -18,8 +19,10 @@ use std::sync::Arc;
 
 use dnc_consensus::{ApplyTransaction, Keyspace, MachineError};
 use dnc_core::base::ids::{RequestId, TenantId};
+use dnc_core::base::release::LEVEL_7;
 use dnc_core::base::shared_map::{Difference, SharedMap};
 use dnc_core::catalog::OpenCatalogError;
+use dnc_core::catalog::access::users::User;
 use dnc_core::catalog::access::{KeyId, KeyRecord};
 use dnc_core::catalog::audit::UnarchivedChange;
 use dnc_core::catalog::history::HistoryStep;
@@ -33,6 +36,7 @@ const CATALOG: &[u8] = b"catalog/";
 const TENANTS: &[u8] = b"tenant/";
 const RULES: &[u8] = b"rule/";
 const API_KEYS: &[u8] = b"key/";
+const USERS: &[u8] = b"user/";
 const UNARCHIVED: &[u8] = b"waiting/";
 const HISTORY: &[u8] = b"history/";
 const RESTORING_TENANTS: &[u8] = b"restoring/tenant/";
@@ -45,6 +49,7 @@ const PART_BYTES: usize = 1 << 20;
 pub(crate) struct Layout {
     /// Whether tenants, rules and API keys have their own keys. False for state written by release 0.1.
     is_split: bool,
+    has_split_users: bool,
     /// The encoded size of all split-out entries.
     bytes: usize,
     /// The number of parts of the base.
@@ -62,8 +67,8 @@ pub(crate) struct Writes {
 }
 
 /// The ID of a split-out entry. Its bytes sort in ID order.
-trait EntryId: Ord + Copy {
-    fn key_bytes(self) -> Vec<u8>;
+trait EntryId: Ord {
+    fn key_bytes(&self) -> Vec<u8>;
 }
 
 /// Why a stored catalog cannot be read.
@@ -78,25 +83,31 @@ pub(crate) enum LoadError {
 }
 
 impl EntryId for TenantId {
-    fn key_bytes(self) -> Vec<u8> {
+    fn key_bytes(&self) -> Vec<u8> {
         self.0.to_be_bytes().to_vec()
     }
 }
 
 impl EntryId for RequestId {
-    fn key_bytes(self) -> Vec<u8> {
+    fn key_bytes(&self) -> Vec<u8> {
         self.0.to_be_bytes().to_vec()
     }
 }
 
 impl EntryId for KeyId {
-    fn key_bytes(self) -> Vec<u8> {
+    fn key_bytes(&self) -> Vec<u8> {
         self.0.to_be_bytes().to_vec()
     }
 }
 
+impl EntryId for String {
+    fn key_bytes(&self) -> Vec<u8> {
+        self.as_bytes().to_vec()
+    }
+}
+
 impl EntryId for u64 {
-    fn key_bytes(self) -> Vec<u8> {
+    fn key_bytes(&self) -> Vec<u8> {
         self.to_be_bytes().to_vec()
     }
 }
@@ -117,15 +128,17 @@ impl Layout {
             encoded => open_catalog(encoded)?,
         };
         let is_split = catalog.tenants.is_empty() && catalog.keys.all.is_empty();
+        let has_split_users = catalog.keys.users.is_empty();
         let mut bytes = load_entries(state, TENANTS, |tenant| catalog.tenants.insert(tenant))?;
         bytes += load_entries(state, RULES, |rule: Rule| drop(catalog.rules.insert(rule.id, Arc::new(rule))))?;
         bytes += load_entries(state, API_KEYS, |key: KeyRecord| drop(catalog.keys.all.insert(key.id, Arc::new(key))))?;
+        bytes += load_entries(state, USERS, |user: User| {
+            drop(catalog.keys.users.insert(user.name.clone(), Arc::new(user)))
+        })?;
         bytes += load_entries(state, UNARCHIVED, |record: UnarchivedChange| {
             drop(catalog.audit.unarchived.insert(record.revision, Arc::new(record)))
         })?;
-        bytes += load_entries(state, HISTORY, |step: HistoryStep| {
-            drop(catalog.history.steps.insert(step.revision, Arc::new(step)))
-        })?;
+        bytes += load_entries(state, HISTORY, |step: HistoryStep| catalog.history.steps.insert(Arc::new(step)))?;
         if let Some(restoring) = &mut catalog.restoring {
             bytes += load_entries(state, RESTORING_TENANTS, |tenant| restoring.tenants.insert(tenant))?;
             bytes += load_entries(state, RESTORING_RULES, |rule: Rule| {
@@ -133,7 +146,7 @@ impl Layout {
             })?;
         }
         // Entries that are not split out yet are counted when they are first written.
-        Ok((catalog, Layout { is_split, bytes: if is_split { bytes } else { 0 }, parts }))
+        Ok((catalog, Layout { is_split, has_split_users, bytes: if is_split { bytes } else { 0 }, parts }))
     }
 
     /// Computes the writes that turn the stored `before` into `after`. `after` is modified only temporarily, to encode
@@ -143,7 +156,9 @@ impl Layout {
         let staged =
             after.restoring.as_mut().map(|restoring| (take(&mut restoring.tenants), take(&mut restoring.rules)));
         let (unarchived, steps) = (take(&mut after.audit.unarchived), take(&mut after.history.steps));
+        let users = (after.level >= LEVEL_7).then(|| take(&mut after.keys.users));
         let base = codec::encode(after);
+        after.keys.users = users.unwrap_or(take(&mut after.keys.users));
         (after.audit.unarchived, after.history.steps) = (unarchived, steps);
         (after.tenants, after.rules, after.keys.all) = (tenants, rules, keys);
         if let (Some(restoring), Some(staged)) = (&mut after.restoring, staged) {
@@ -157,7 +172,18 @@ impl Layout {
         diff_entries(RULES, &before.rules, &after.rules, &mut entries, &mut bytes);
         diff_entries(API_KEYS, &before.keys.all, &after.keys.all, &mut entries, &mut bytes);
         diff_entries(UNARCHIVED, &before.audit.unarchived, &after.audit.unarchived, &mut entries, &mut bytes);
-        diff_entries(HISTORY, &before.history.steps, &after.history.steps, &mut entries, &mut bytes);
+        diff_entries(
+            HISTORY,
+            before.history.steps.by_revision(),
+            after.history.steps.by_revision(),
+            &mut entries,
+            &mut bytes,
+        );
+        let has_split_users = after.level >= LEVEL_7;
+        if has_split_users {
+            let split_users = if self.has_split_users { &before.keys.users } else { &empty.keys.users };
+            diff_entries(USERS, split_users, &after.keys.users, &mut entries, &mut bytes);
+        }
         let no_restore = PendingRestore::new(RequestId(0));
         let [before, after] = [before, after].map(|catalog| catalog.restoring.as_deref().unwrap_or(&no_restore));
         diff_entries(RESTORING_TENANTS, before.tenants.by_id(), after.tenants.by_id(), &mut entries, &mut bytes);
@@ -166,7 +192,7 @@ impl Layout {
         entries.extend(base.chunks(PART_BYTES).zip(0..).map(|(part, index)| (part_key(index), Some(part.to_vec()))));
         let parts = u32::try_from(base.len().div_ceil(PART_BYTES)).expect("a catalog has few parts");
         entries.extend((parts..self.parts).map(|index| (part_key(index), None)));
-        Writes { entries, bytes: base.len() + bytes, layout: Layout { is_split: true, bytes, parts } }
+        Writes { entries, bytes: base.len() + bytes, layout: Layout { is_split: true, has_split_users, bytes, parts } }
     }
 }
 

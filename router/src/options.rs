@@ -63,6 +63,9 @@ pub struct Options {
     /// Origins whose web pages may use the REST API, such as `https://crm.example`. Pages from other origins can
     /// neither read nor write.
     pub allowed_origins: Vec<Origin>,
+    /// Networks of the proxies in front of this router, such as `10.0.0.0/24`. Their `X-Forwarded-For` header names the
+    /// client for sign-in limits and the audit log.
+    pub trusted_proxies: Vec<ipnet::IpNet>,
     /// Whether the web console is served at `/` of the REST port.
     pub console: bool,
     /// Directory for the temporary files of imports in progress.
@@ -167,6 +170,7 @@ impl Default for Options {
             header_read_ms: 90_000,
             max_connection_age_s: 1_800,
             allowed_origins: Vec::new(),
+            trusted_proxies: Vec::new(),
             console: true,
             spool_dir: std::env::temp_dir(),
             secret_key_file: PathBuf::new(),
@@ -273,6 +277,7 @@ impl Options {
         dnc_api::Settings {
             authentication: self.authentication,
             allowed_origins: self.allowed_origins.clone(),
+            sends_hsts: self.is_behind_proxy,
             check_timeout: self.deadline(),
             write_timeout: self.write_deadline(),
             header_read_timeout: self.header_read(),

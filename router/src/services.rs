@@ -18,7 +18,7 @@ use dnc_lists::ListsApi;
 use dnc_lists::import::Imports;
 use dnc_lists::registries::Registries;
 use dnc_lists::sync::Syncs;
-use dnc_operate::{Alerts, ClusterAdmin, OperateApi};
+use dnc_operate::{AccountMailer, Alerts, ClusterAdmin, OperateApi};
 use dnc_optouts::exempt::Exemptions;
 use dnc_optouts::rules::Rules;
 use dnc_optouts::suppress::Suppressions;
@@ -85,7 +85,13 @@ impl Services {
         let syncs = Syncs::new(cluster.clone(), imports.clone(), list_options, secrets.clone(), stop.clone())
             .with_address(&address);
 
-        let (users, alerts) = (Users::new(cluster.clone()), Alerts::new(secrets.clone(), &options.events));
+        let mut settings = options.api_settings();
+        // HSTS would make a browser's warning about the cluster's own CA final.
+        settings.sends_hsts |= tls.has_supplied_certificate(options.server.is_some());
+        let alerts = Alerts::new(secrets.clone(), &options.events);
+        let url = options.server.as_ref().and_then(|dir| dir.url());
+        let mailer = AccountMailer { alerts: alerts.clone(), cluster: cluster.clone(), url };
+        let users = Users::new(cluster.clone(), secrets.clone(), Arc::new(mailer));
         let results = if options.is_drill { None } else { ResultStore::open(&options.scrub_results, &options.sync)? };
         let lists = Arc::new(ListsApi { registries: Registries::new(cluster.clone(), secrets), imports, syncs });
         let opt_outs = Arc::new(OptOutsApi {
@@ -101,7 +107,7 @@ impl Services {
             Arc::new(ImportsApi { suppressions: suppressions.clone(), exemptions: exemptions.clone() }),
             Arc::new(ScrubApi { results }),
             Arc::new(TenantsApi {
-                tenants: Tenants::new(cluster.clone()),
+                tenants: Tenants::new(cluster.clone()).in_server(options.server.is_some()),
                 keys: ApiKeys::new(cluster.clone()),
                 users: users.clone(),
                 rollouts: Rollouts::new(cluster.clone(), reports.clone()),
@@ -127,6 +133,7 @@ impl Services {
             Arc::new(BackupApi { backups: backups.clone(), location: options.backup.place.clone() }),
             Arc::new(OperateApi {
                 due_counts,
+                catalog_size: Default::default(),
                 admin: ClusterAdmin::new(cluster.clone()),
                 audit: audit.clone(),
                 backups: backups.clone(),
@@ -149,12 +156,13 @@ impl Services {
             admin_key,
             tokens,
             tenant_limits: options.tenant_limits.clone(),
+            trusted_proxies: options.trusted_proxies.clone(),
         };
         let outputs =
             Outputs { audit: Arc::new(audit.clone()), events: Arc::new(events.clone()), counters: counters.clone() };
         let context = Arc::new(Context {
             pipeline: Pipeline::new(cluster.clone(), options.limits(), auth, outputs),
-            settings: options.api_settings(),
+            settings,
             upload_slots: FairSemaphore::new(options.max_uploads),
             cluster,
             stop,

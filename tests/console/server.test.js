@@ -1,13 +1,8 @@
 // The life of `dnc server` in the browser alone: from its first start to the restore of a lost disk.
 
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
-import { readFileSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
-import { text } from 'node:stream/consumers';
+import { rmSync } from 'node:fs';
 import { test } from 'node:test';
-
-import { SMTPServer } from 'smtp-server';
 
 import {
   answer,
@@ -27,35 +22,13 @@ import {
 } from './support/browser.js';
 import { until } from './support/cluster.js';
 import { ftcMock, fullList, LOGIN } from './support/ftc.js';
+import { mailServer } from './support/mail.js';
 import { PASSWORD, Server, temporaryFolder } from './support/server.js';
 
 const NEW_PASSWORD = { 'New password': PASSWORD, 'Repeat the password': PASSWORD };
 const [ADMIN, AGENT] = ['manager@example.com', 'agent+7@example.com'];
 /** Requests fail while the server restarts. */
 const RESTARTS = { failing: /ERR_|409/ };
-
-/** Accepts mail only after STARTTLS and a login. */
-async function mailServer(t) {
-  const [messages, folder] = [[], temporaryFolder()];
-  const certificate = 'req -x509 -newkey rsa:2048 -nodes -keyout key.pem -out cert.pem -subj /CN=mail';
-  const extensions = '-addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE';
-  execFileSync('openssl', `${certificate} ${extensions}`.split(' '), { cwd: folder, stdio: 'pipe' });
-  const server = new SMTPServer({
-    key: readFileSync(join(folder, 'key.pem')),
-    cert: readFileSync(join(folder, 'cert.pem')),
-    disableReverseLookup: true,
-    onAuth: ({ username, password }, _, done) =>
-      done(password === 'mail secret' ? null : new Error('no'), { user: username }),
-    async onData(stream, _, done) {
-      messages.push(Buffer.from((await text(stream)).split('\r\n\r\n')[1], 'base64').toString());
-      done();
-    },
-  });
-  server.on('error', (error) => t.diagnostic(error.message));
-  await new Promise((listening) => server.listen(0, '127.0.0.1', listening));
-  t.after(() => server.close());
-  return { messages, ca: join(folder, 'cert.pem'), host: `127.0.0.1:${server.server.address().port}` };
-}
 
 async function signIn(tab, name) {
   await fill(tab, { 'Email or username': name, Password: PASSWORD });
@@ -118,7 +91,8 @@ test('a server is set up, warns by email, loses its disk, and is restored with e
     await press(tab, 'Save and sign in');
     await optOut(tab, '212-555-0123');
     assert.deepEqual(await pagesOf(tab), ['Look up a number']);
-    await press(tab, 'Password');
+    await tab.getByRole('link', { name: 'Your account' }).click();
+    await press(tab, 'Change password');
     await answer(tab, 'Save', { 'Current password': PASSWORD, ...NEW_PASSWORD });
     await sees(tab, 'Your password is changed');
 

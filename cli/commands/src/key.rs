@@ -161,7 +161,7 @@ async fn rotate(args: RotateArgs) -> Result<()> {
 }
 
 async fn list(client_args: &ClientArgs) -> Result<()> {
-    let header = ["ID", "NAME", "TENANT", "ROLE", "STATE", "EXPIRES", "NUMBERS/S"];
+    let header = ["ID", "NAME", "TENANT", "ROLE", "STATE", "EXPIRES", "NUMBERS/S", "CREATED BY"];
     call_and_print_list(
         client_args,
         "failed to list the keys",
@@ -177,7 +177,16 @@ fn row(key: &ApiKey) -> Vec<String> {
     let expiry = key.revoked_at.or(key.expires_at);
     let expiry = expiry.and_then(|time| jiff::Timestamp::new(time.seconds, 0).ok());
     let expiry = expiry.map_or_else(|| "-".into(), |time| time.to_string());
-    vec![key.id.clone(), key.name.clone(), owner(key), key.role.clone(), key.state.clone(), expiry, rate_limit]
+    vec![
+        key.id.clone(),
+        key.name.clone(),
+        owner(key),
+        key.role.clone(),
+        key.state.clone(),
+        expiry,
+        rate_limit,
+        key.created_by.clone(),
+    ]
 }
 
 async fn revoke(id: &str, client_args: &ClientArgs) -> Result<()> {

@@ -160,6 +160,12 @@ fn print_report(report: &ComplianceReport) -> Result<()> {
             report.audit.as_ref().map(|audit| &*audit.time_zone).filter(|name| !name.is_empty()).unwrap_or("UTC"),
         ))?;
     }
+    let subscription = [("account number", &report.ftc_account_number), ("last day", &report.ftc_expires_on)];
+    let known = subscription.iter().filter(|(_, value)| !value.is_empty());
+    let known = Vec::from_iter(known.map(|(name, value)| format!("{name} {value}")));
+    if !known.is_empty() {
+        output::line(format_args!("Current FTC subscription: {}.\n", known.join(", ")))?;
+    }
     if let Some(audit) = &report.audit {
         output::line(format_args!(
             "{}\n",

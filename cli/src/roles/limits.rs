@@ -47,6 +47,8 @@ fn endpoint_row(endpoint: &Endpoint) -> Option<&'static str> {
             "sign-in" | "password" | "password-change" | "extend" | "sign-out" | "setup" | "lineage" => {
                 "passwords and setup"
             }
+            "second-factor-secret" | "second-factor" | "second-factor-removal" | "account" => "passwords and setup",
+            "password-reset" | "email" | "email-verification" => "passwords and setup",
             "openapi.json" | "docs" | "ServerReflectionInfo" | "Watch" => "public descriptions",
             _ => return None,
         },

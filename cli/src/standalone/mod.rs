@@ -136,7 +136,9 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
         // A national list can take minutes to load.
         if cluster.wait_ready(Duration::MAX).await?
             && stop
-                .run_until_cancelled(dir.wait_until(|state| !state.needs_policies && !state.needs_new_log))
+                .run_until_cancelled(
+                    dir.wait_until(|state| !state.needs_policies && !state.needs_new_log && state.is_link_checked),
+                )
                 .await
                 .is_some()
         {
@@ -144,7 +146,7 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
             let token = dir.state().setup_token;
             if !token.is_empty() {
                 output::line(format_args!(
-                    "\nOpen this one-time link to create the first admin, or to restore a lost server:\n\n  {url}/#/setup/{token}\n"
+                    "\nOpen this one-time link to create the first admin, or to restore a lost server. It works for an hour:\n\n  {url}/#/setup/{token}\n"
                 ))?;
             }
         }
@@ -193,6 +195,9 @@ async fn wait_for_location(dir: &ServerDir, options: &Options, lost: &str) -> Re
 fn load_settings(flags: &Flags) -> Result<(integrations::Addresses, Options)> {
     let mut defaults = Options { authentication: AuthenticationMode::Required, ..Options::default() };
     defaults.integrations.on_rest_port = true;
+    if flags.behind_proxy {
+        defaults.trusted_proxies = vec!["127.0.0.0/8".parse()?, "::1/128".parse()?];
+    }
     let (addresses, options) =
         config::load(flags.config.as_deref(), &flags.integrations, Default::default(), defaults.clone())?;
     for (setting, is_default) in [

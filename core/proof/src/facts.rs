@@ -15,6 +15,11 @@ pub struct RecordContext {
     /// Identifies the client's API key or token.
     #[serde(skip_serializing_if = "is_default")]
     pub key: String,
+    /// For a change: what `key` is, such as `api_key` or `user`, and the client's IP address.
+    #[serde(skip_serializing_if = "is_default")]
+    pub key_kind: String,
+    #[serde(skip_serializing_if = "is_default")]
+    pub client_address: String,
     /// The client's self-reported identity.
     #[serde(skip_serializing_if = "is_default")]
     pub checked_by: String,

@@ -121,6 +121,11 @@ impl DeclaredNames {
     /// The maximum number of brands, or of campaigns, that a tenant can declare.
     pub const MAX: usize = 500;
 
+    /// The spellings by key.
+    pub(crate) fn entries_mut(&mut self) -> &mut BTreeMap<String, String> {
+        &mut self.0
+    }
+
     /// Returns the name's key, or `None` if it is a placeholder, or if names are declared and it is not among them.
     pub fn resolve(&self, name: &str) -> Option<String> {
         key(name).filter(|key| self.0.is_empty() || self.0.contains_key(key))

@@ -138,6 +138,11 @@ impl<K, V> SharedMap<K, V> {
         self.pages.iter().flat_map(|page| page.iter().map(|(key, value)| (key, value)))
     }
 
+    /// The value of the greatest key.
+    pub fn last(&self) -> Option<&V> {
+        self.pages.last()?.last().map(|(_, value)| value)
+    }
+
     /// Iterates over the keys in order.
     pub fn keys(&self) -> impl Iterator<Item = &K> {
         self.iter().map(|(key, _)| key)

@@ -4,6 +4,7 @@
 //! A change and its audit record share one Raft log entry, so neither can exist without the other. Records are queued
 //! here, or in a shard's [`crate::shard::journal`], until a router archives them (`docs/adr/0030`).
 
+use core::net::IpAddr;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -30,6 +31,34 @@ pub struct Actor {
     pub router: String,
     /// The time of the change, in Unix milliseconds.
     pub at_ms: u64,
+    /// Stored from feature level 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client: Option<ActorClient>,
+}
+
+/// How an actor authenticated, and from where.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ActorClient {
+    pub kind: ActorKind,
+    pub address: Option<IpAddr>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ActorKind {
+    Anonymous,
+    ApiKey,
+    /// The key of the setting `admin_key_file`.
+    AdminKey,
+    /// A user with a password.
+    User,
+    /// A token of the identity provider.
+    Token,
+}
+
+impl ActorKind {
+    pub fn as_str(self) -> &'static str {
+        ["anonymous", "api_key", "admin_key", "user", "token"][self as usize]
+    }
 }
 
 /// How a tenant's checks are recorded in the audit log.

@@ -15,7 +15,7 @@ use crate::catalog::access::users::{User, UserEvent};
 use crate::catalog::access::{KeyId, KeyRecord};
 use crate::catalog::audit::{Actor, TenantAuditPolicy};
 use crate::catalog::rollout::RolloutStage;
-use crate::catalog::tenant::{ListTerms, SettingsPatch};
+use crate::catalog::tenant::{ListTerms, PolicyModes, SettingsPatch};
 use crate::catalog::webhook::Webhook;
 use crate::policy::ImportedLaw;
 use crate::registry::rule::Rule;
@@ -452,6 +452,23 @@ pub enum Change {
         now_ms: u64,
         /// For the audit log.
         source: String,
+    },
+    /// Like `CreateTenant`. An existing tenant keeps its modes.
+    CreateTenantWithModes {
+        name: String,
+        terms: ListTerms,
+        modes: PolicyModes,
+    },
+    /// Suspends a tenant other than the default one, revokes its keys, and deletes its users and webhooks.
+    CloseTenant {
+        tenant: TenantId,
+        /// The proposer's time, in Unix milliseconds.
+        now_ms: u64,
+    },
+    /// Deletes a user, unless the name now belongs to another tenant.
+    DeleteUser {
+        name: String,
+        tenant: Option<TenantId>,
     },
 }
 

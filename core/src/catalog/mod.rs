@@ -5,6 +5,7 @@
 //! change.
 
 pub mod access;
+pub mod allowance;
 mod apply;
 mod attempt_gap;
 pub mod audit;
@@ -123,6 +124,9 @@ pub struct Catalog {
     /// The encrypted alert settings, which only routers interpret. Stored from feature level 6.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub alerts: Option<crate::registry::SealedKey>,
+    /// The last revision that removed a rule, a key or a user. Set from feature level 7.
+    #[serde(default, skip_serializing_if = "crate::codec::is_default")]
+    pub removal_revision: u64,
 }
 
 /// Cluster parameters that are fixed at bootstrap.

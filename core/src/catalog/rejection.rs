@@ -400,6 +400,14 @@ pub enum CatalogRejection {
     #[serde(rename = "ShareUsed")]
     #[failure(kind = Precondition, code = "tenant_quota_exceeded", params(resource = _0))]
     QuotaExceeded(String),
+    /// This variant and the next need feature level 7.
+    #[error("a tenant can have at most {limit} {resource}; remove one that is no longer needed")]
+    #[failure(kind = Precondition, code = "catalog_full", params(resource))]
+    TenantLimit { resource: String, limit: usize },
+    /// Reference: The tenant is closed; resume it first.
+    #[error("this tenant is closed; an administrator can resume it")]
+    #[failure(kind = Precondition, code = "tenant_closed")]
+    TenantClosed,
     /// The cluster stays empty for a restore.
     ///
     /// Reference: The cluster replaces another one and is not restored yet; restore it, or start fresh.

@@ -9,8 +9,6 @@ use crate::codec::is_default;
 use crate::registry::SealedKey;
 
 pub const MAX_WEBHOOKS_PER_TENANT: usize = 20;
-/// The maximum number of webhooks per cluster. A single router delivers all of them.
-pub const MAX_WEBHOOKS: usize = 1_000;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Webhook {
@@ -26,7 +24,7 @@ pub struct Webhook {
 
 /// Whether a webhook sends or receives requests.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::large_enum_variant, reason = "a cluster has at most 1,000")]
+#[expect(clippy::large_enum_variant, reason = "a tenant has at most 20")]
 pub enum Direction {
     /// Delivers events.
     Outbound(Outbound),

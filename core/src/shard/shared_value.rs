@@ -27,6 +27,10 @@ pub enum SharedValueName {
     UnbrokenService,
     /// The router that sends alerts, and what it has sent. Needs feature level 6.
     Alerts,
+    /// The progress of some outbound webhooks. From feature level 7, these replace the progress in `Deliveries`.
+    DeliveryPage(u32),
+    /// The same for `InboundActivity`.
+    InboundActivityPage(u32),
 }
 
 /// A versioned value, which is opaque to nodes.

@@ -10,6 +10,7 @@ use jiff::civil::Date;
 use crate::catalog::tenant::Tenant;
 use crate::catalog::view::{ListAvailability, RegistryCoverage, View, ViewRegistry};
 use crate::number::PhoneNumber;
+use crate::number::jurisdiction::Jurisdiction;
 use crate::registry::{RegistryKind, SourceFile};
 
 /// A list that must be present and current before a number can be CLEAR.
@@ -53,6 +54,10 @@ pub enum ListFault {
     /// The registry lists the number, and the tenant has neither subscribed to it for the number's area code nor
     /// declined it.
     Undecided,
+    /// The tenant's FTC subscription has expired.
+    Lapsed {
+        last_day: Date,
+    },
 }
 
 /// Accumulates the missing lists for one number as the tenant's registries are visited.
@@ -88,6 +93,9 @@ impl<'a> CoverageCheck<'a> {
     /// Records whether a registry that the tenant uses covers the number, or should and does not.
     #[inline]
     pub(super) fn visit(&mut self, registry: &ViewRegistry) {
+        if let Some(last_day) = self.tenant.options.ftc_subscription.expires_on {
+            self.visit_subscription(registry, last_day);
+        }
         let source = registry.source(self.number).filter(|source| source.list_date <= self.today);
         let days_remaining = source.map(|source| registry.age_limit.days_left(source.list_date, self.today));
         let is_fresh = days_remaining.is_some_and(|days| days >= 0);
@@ -110,6 +118,20 @@ impl<'a> CoverageCheck<'a> {
             self.waivers.push(reason!("waiver", registry = name).message(format!(
                 "registry {name} has no current list for this area code, which is waived: {justification}"
             )));
+        }
+    }
+
+    /// The National DNC Registry covers a number only while the seller's own subscription lasts. No waiver applies.
+    fn visit_subscription(&mut self, registry: &ViewRegistry, last_day: Date) {
+        if registry.kind != RegistryKind::Federal
+            || registry.coverage.jurisdiction != Some(Jurisdiction::UNITED_STATES)
+            || registry.source(self.number).is_none()
+        {
+            return;
+        }
+        match (last_day - self.today).get_days().into() {
+            ..0 => self.add(registry, ListFault::Lapsed { last_day }, /* required */ true),
+            days => self.days_remaining = super::earlier(self.days_remaining, Some(days)),
         }
     }
 
@@ -272,6 +294,9 @@ impl MissingList {
                      TENANT --declines {name}"
                 );
             }
+            ListFault::Lapsed { .. } => {
+                "renew it with the FTC, and enter its new last day: dnc tenant update TENANT --ftc-expires DATE".into()
+            }
             ListFault::Future { .. } => {
                 format!("load the list again with the correct date: dnc import --registry {name} --force FILE")
             }
@@ -301,6 +326,9 @@ impl fmt::Display for MissingList {
             ListFault::Undecided => {
                 write!(f, "the number is on registry {name}, which the tenant has neither subscribed to nor declined")
             }
+            ListFault::Lapsed { last_day } => {
+                write!(f, "the company's FTC subscription, which registry {name} needs, expired on {last_day}")
+            }
             ListFault::Future { list_date } => {
                 write!(f, "the list in registry {name} is dated in the future ({list_date})")
             }
@@ -325,7 +353,7 @@ impl ListFault {
     pub fn as_str(self) -> &'static str {
         match self {
             ListFault::NoRegistry => "no_registry",
-            ListFault::NotSubscribed | ListFault::Undecided => "not_held",
+            ListFault::NotSubscribed | ListFault::Undecided | ListFault::Lapsed { .. } => "not_held",
             ListFault::NoJurisdiction => "no_jurisdiction",
             ListFault::Disabled => "disabled",
             ListFault::NeverLoaded => "never_loaded",

@@ -368,7 +368,7 @@ pub fn grouped_violations() -> FeedItem {
 }
 
 pub fn actor() -> Actor {
-    Actor { key: "ops 9".into(), router: "r:7400".into(), at_ms: 5 }
+    Actor { key: "ops 9".into(), router: "r:7400".into(), at_ms: 5, client: None }
 }
 
 fn audit_policy() -> TenantAuditPolicy {
@@ -398,6 +398,7 @@ fn key() -> KeyRecord {
         expires_ms: Some(6),
         revoked_ms: Some(7),
         numbers_per_s: Some(500),
+        created_by: String::new(),
     }
 }
 
@@ -547,7 +548,7 @@ pub fn options() -> dnc_core::catalog::tenant::TenantOptions {
         time_zone: String::new(),
         policies: policies(),
         global_rules: policies().rules,
-        has_reassigned_answers: false,
+        ..Default::default()
     }
 }
 

@@ -47,8 +47,8 @@ const MAX_TIMEOUT: Duration = Duration::from_secs(10);
 /// made to.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// Responses are limited to well below this size.
-const MAX_MESSAGE_BYTES: usize = 16 << 20;
+/// Only a catalog comes near this size.
+const MAX_MESSAGE_BYTES: usize = dnc_core::catalog::allowance::MAX_CATALOG_MESSAGE_BYTES;
 
 #[derive(Clone)]
 pub struct Service {
@@ -239,7 +239,11 @@ impl NodeService for Service {
         let newer = snapshot.catalog.revision > request.into_inner().newer_than;
         Ok(Response::new(wire::CatalogCopy {
             revision: snapshot.catalog.revision,
-            catalog: if newer { codec::encode(&snapshot.catalog) } else { Vec::new() },
+            catalog: if newer {
+                dnc_meta_client::run_blocking(|| codec::encode(&snapshot.catalog))
+            } else {
+                Vec::new()
+            },
         }))
     }
 
@@ -248,9 +252,11 @@ impl NodeService for Service {
         request: Request<wire::CatalogCopy>,
     ) -> Result<Response<wire::OfferCatalogResponse>, Status> {
         self.authorize(&request)?;
-        self.cache.offer_encoded(&request.into_inner().catalog).map_err(|error| match error {
-            OfferError::Decode(error) => Status::invalid_argument(format!("failed to decode the catalog: {error}")),
-            error => Status::failed_precondition(error.to_string()),
+        dnc_meta_client::run_blocking(|| self.cache.offer_encoded(&request.into_inner().catalog)).map_err(|error| {
+            match error {
+                OfferError::Decode(error) => Status::invalid_argument(format!("failed to decode the catalog: {error}")),
+                error => Status::failed_precondition(error.to_string()),
+            }
         })?;
         Ok(Response::new(wire::OfferCatalogResponse { revision: self.cache.get().catalog.revision }))
     }

@@ -24,6 +24,11 @@ pub(crate) struct ReloadFailure {
 // === impl Tls ===
 
 impl Tls {
+    /// Whether clients get a certificate that the operator supplied. `dnc server` creates its own files.
+    pub fn has_supplied_certificate(&self, is_server: bool) -> bool {
+        self.0.as_ref().is_some_and(|shared| shared.source.has_public() || !(is_server || shared.source.is_issued()))
+    }
+
     /// Why clients reject the certificate that they get, if it is a separate one.
     pub fn public_error(&self) -> Option<String> {
         self.0.as_ref()?.check_public().err().map(|error| error.to_string())

@@ -28,6 +28,14 @@ enum SourceKind {
 // === impl CertificateSource ===
 
 impl CertificateSource {
+    pub(crate) fn has_public(&self) -> bool {
+        matches!(self.0, SourceKind::WithPublic(..))
+    }
+
+    pub(crate) fn is_issued(&self) -> bool {
+        matches!(self.0, SourceKind::Issued(..))
+    }
+
     /// Uses an in-memory certificate and key, concatenated in `pem`. Only the CAs are read from a file.
     pub fn issued(pem: String, ca: PathBuf) -> CertificateSource {
         CertificateSource(SourceKind::Issued(Arc::new(ArcSwap::from_pointee(pem)), ca))

@@ -50,8 +50,8 @@ const DISCOVERY_WARN_AFTER: Duration = Duration::from_secs(10);
 const DISCOVERY_GRACE_PERIOD: Duration = Duration::from_millis(100);
 /// The timeout for a voter to accept a watch.
 const OPEN_WATCH_TIMEOUT: Duration = Duration::from_secs(2);
-/// The size limit of an encoded catalog or change, equal to the codec's limit.
-const MAX_MESSAGE_BYTES: usize = 64 << 20;
+/// The size limit of an encoded catalog or change.
+const MAX_MESSAGE_BYTES: usize = dnc_core::catalog::allowance::MAX_CATALOG_MESSAGE_BYTES;
 /// The limit of cached connections, including those opened for leader hints.
 const MAX_CHANNELS: usize = 32;
 

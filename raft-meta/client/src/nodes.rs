@@ -27,7 +27,7 @@ pub fn tcp_connector(tls: &Tls) -> NodeConnector {
 
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 /// Matches the nodes' own limit.
-const MAX_MESSAGE_BYTES: usize = 16 << 20;
+const MAX_MESSAGE_BYTES: usize = dnc_core::catalog::allowance::MAX_CATALOG_MESSAGE_BYTES;
 
 /// Returns a channel that connects on first use and reconnects after a failure, resolving the host name each time.
 #[allow(clippy::result_large_err)] // tonic's own error type.

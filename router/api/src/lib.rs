@@ -13,6 +13,7 @@ pub mod fields;
 pub mod generated;
 pub mod grpc;
 pub mod layouts;
+pub mod mail;
 pub mod messages;
 mod origin;
 pub mod rest;

@@ -5,10 +5,11 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::time::Duration;
 
 use axum::Json;
-use axum::body::Body;
+use axum::body::{Body, HttpBody};
 use axum::http::{HeaderMap, StatusCode};
 use dnc_cluster::shares::{Account, Permit};
 use dnc_core::base::failure::{Failure, InvalidField};
+use dnc_core::base::share::Shortage;
 use dnc_files::Cancelable;
 use dnc_pipeline::TicketWatch;
 use dnc_proto::v1;
@@ -27,6 +28,9 @@ pub const MAX_WORKBOOK_BYTES: u64 = 64 << 20;
 
 /// The time limit for receiving a whole file, so that a slow client cannot keep its slot.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(3_600);
+
+const SLOT_TIMEOUT: Duration = Duration::from_secs(5);
+const SLOT_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Why an upload was not accepted.
 #[derive(Debug, thiserror::Error, Failure)]
@@ -69,10 +73,24 @@ pub enum Part<H> {
     Chunk(Vec<u8>),
 }
 
+/// Waits briefly if other tenants hold the slots. A tenant that has used up its own share is rejected at once.
+async fn acquire_slot(call: &Call) -> Result<Permit> {
+    let (account, deadline) = (Account::Tenant(call.tenant()?), Instant::now() + SLOT_TIMEOUT);
+    loop {
+        let slot = call.upload_slots.try_acquire(account, 1, &call.cluster.snapshot().catalog);
+        match slot {
+            Ok(slot) => return Ok(slot),
+            Err(error) if error.shortage == Shortage::Share || Instant::now() >= deadline => {
+                return Err(UploadError::Busy(error.retry_after).into());
+            }
+            Err(_) => tokio::time::sleep(SLOT_POLL_INTERVAL).await,
+        }
+    }
+}
+
 /// Takes one of the tenant's upload slots, and writes the chunks to a temporary file.
 pub async fn spool(call: &Call, mut chunks: impl Stream<Item = Result<Bytes>> + Unpin) -> Result<SpooledFile> {
-    let slot = call.upload_slots.try_acquire(Account::Tenant(call.tenant()?), 1, &call.cluster.snapshot().catalog);
-    let slot = slot.map_err(|error| UploadError::Busy(error.retry_after))?;
+    let slot = acquire_slot(call).await?;
     let (max_bytes, idle_timeout) = (call.settings.max_upload_bytes, call.settings.upload_idle_timeout);
     let mut file =
         tokio::fs::File::from_std(tempfile::tempfile_in(&call.settings.spool_dir).map_err(UploadError::Spool)?);
@@ -158,14 +176,18 @@ pub fn split_items(list: &str) -> Vec<String> {
         .collect()
 }
 
-/// Streams the file in a request's body. Rejects multipart forms.
+/// Streams the file in a request's body. Rejects multipart forms, and a declared length above the limit.
 #[expect(clippy::result_large_err, reason = "handlers return it")]
 pub fn chunks(
+    call: &Call,
     headers: &HeaderMap,
     body: Body,
 ) -> std::result::Result<impl Stream<Item = Result<Bytes>> + Unpin + use<>, Problem> {
     if media_type(headers).to_ascii_lowercase().starts_with("multipart/") {
         return Err(Problem::malformed("send the file itself as the body, not a form: curl --data-binary @FILE"));
+    }
+    if body.size_hint().lower() > call.settings.max_upload_bytes {
+        return Err(Problem::from_failure(&UploadError::TooLarge(call.settings.max_upload_bytes)));
     }
     Ok(body.into_data_stream().map_err(|_| UploadError::Interrupted.into()))
 }

@@ -5,29 +5,42 @@
 
 use std::sync::{Arc, OnceLock};
 
-use dnc_core::catalog::audit::Actor;
+use dnc_core::base::release::LEVEL_7;
+use dnc_core::catalog::audit::{Actor, ActorClient};
 
 use dnc_clock::now_ms;
 
 tokio::task_local! {
-    static KEY: Option<Arc<str>>;
+    static KEY: Option<(Arc<str>, Option<ActorClient>)>;
 }
 
 static ROUTER_NAME: OnceLock<String> = OnceLock::new();
 
 /// Runs `work` on behalf of the API key or token with this name.
 pub fn run_as<F: Future>(key_name: Arc<str>, work: F) -> impl Future<Output = F::Output> {
-    KEY.scope(Some(key_name), work)
+    KEY.scope(Some((key_name, None)), work)
+}
+
+/// Like [`run_as`], for a request of a known client.
+pub fn run_as_client<F: Future>(key_name: Arc<str>, client: ActorClient, work: F) -> impl Future<Output = F::Output> {
+    KEY.scope(Some((key_name, Some(client))), work)
 }
 
 /// Runs `work` on behalf of the current task's client. Use it when spawning a task.
 pub fn inherit<F: Future>(work: F) -> impl Future<Output = F::Output> + use<F> {
-    KEY.scope(key_name(), work)
+    KEY.scope(key(), work)
 }
 
 /// The current task's key name, with this router's name and the current time.
 pub fn current() -> Actor {
-    Actor { key: key_name().as_deref().unwrap_or_default().into(), router: router_name().into(), at_ms: now_ms() }
+    let (name, client) = key().unwrap_or_default();
+    Actor { key: name.to_string(), router: router_name().into(), at_ms: now_ms(), client }
+}
+
+/// The current actor, as all members of a cluster at this feature level can store it.
+pub(crate) fn stored(level: u32) -> Actor {
+    let actor = current();
+    Actor { client: actor.client.filter(|_| level >= LEVEL_7), ..actor }
 }
 
 /// Names this router by its host name and port, because the listen address is the same for all pods.
@@ -42,7 +55,7 @@ pub fn router_name() -> &'static str {
     ROUTER_NAME.get().map_or("", String::as_str)
 }
 
-fn key_name() -> Option<Arc<str>> {
+fn key() -> Option<(Arc<str>, Option<ActorClient>)> {
     KEY.try_with(Clone::clone).ok().flatten()
 }
 

@@ -161,7 +161,7 @@ impl Cluster for ClusterClient {
             // An awaited archive already has the records of the entries that a restore brings.
             let is_audited = audit.log.is_some()
                 || (audit.awaited_archive.is_some() && !matches!(command, ShardCommand::Restore { .. }));
-            let attribution = Attribution { actor: actor::current(), is_audited };
+            let attribution = Attribution { actor: actor::stored(snapshot.catalog.level), is_audited };
             let attributed = ShardCommand::Attributed { attribution, command: Box::new(command.clone()) };
             // The wrapper selects the rules of a feature level, such as per-tenant request IDs. Older replicas cannot
             // decode it.
@@ -220,7 +220,10 @@ impl Cluster for ClusterClient {
         }
         // A change that appears in the audit log must identify its author.
         if change.is_audited() && self.snapshot().catalog.audit.log.is_some() {
-            let audited = Change::Audited { actor: actor::current(), change: Box::new(change.clone()) };
+            let audited = Change::Audited {
+                actor: actor::stored(self.snapshot().catalog.level),
+                change: Box::new(change.clone()),
+            };
             return self.meta().propose(&audited, timeout).await;
         }
         self.meta().propose(change, timeout).await

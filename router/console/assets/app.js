@@ -3,7 +3,7 @@
 import { call, Failure } from './api.js';
 import { navigation } from './navigation.js';
 import { isHeld, Page } from './page.js';
-import { changePassword, endSession, extendWhileActive, isPasswordSession } from './password.js';
+import { endSession, extendWhileActive, isPasswordSession } from './password.js';
 import { resolve } from './routes.js';
 import { may, remember, session } from './session.js';
 import { endSignIn, finishSignIn, startSignIn } from './sso.js';
@@ -28,7 +28,6 @@ function drawHeader() {
     changed: () => show(),
     signIn: () => lock(''),
     signOut,
-    changePassword: async () => (await changePassword()) && lock('Your password is changed. Sign in again.'),
   };
   render(isOpen ? navigation(tenants.value ?? [], actions) : '', header);
 }
@@ -74,6 +73,13 @@ const unreachable = (/** @type {string} */ what) => () =>
     row(button('Try again', () => location.reload())),
   );
 
+/** @type {Record<string, [string, () => Promise<typeof import('./pages/setup.js') | typeof import('./pages/welcome.js') | typeof import('./pages/verify.js')>]>} */
+const ONE_TIME_PAGES = {
+  setup: ['Set up dnc', () => import('./pages/setup.js')],
+  welcome: ['Choose your password', () => import('./pages/welcome.js')],
+  verify: ['Confirm your email address', () => import('./pages/verify.js')],
+};
+
 /** @param {string} kind @param {string} token */
 function showOneTimeLink(kind, token) {
   locked ??= '';
@@ -81,20 +87,31 @@ function showOneTimeLink(kind, token) {
     history.replaceState(null, '', '/');
     enter(info);
   };
-  return open(kind === 'setup' ? 'Set up dnc' : 'Choose your password', '', async () => {
-    const { default: start } = await (kind === 'setup' ? import('./pages/setup.js') : import('./pages/welcome.js'));
+  const [title, load] = ONE_TIME_PAGES[kind];
+  return open(title, '', async () => {
+    const { default: start } = await load();
     return (page) => start(page, decodeURIComponent(token), leave);
   });
 }
 
 function show() {
-  const [, kind, token] = location.hash.match(/^#\/(setup|welcome)\/(.+)/) ?? [];
+  const [, kind, token] = location.hash.match(/^#\/(setup|welcome|verify)\/(.+)/) ?? [];
   if (token) return showOneTimeLink(kind, token);
   if (locked !== undefined) {
     const why = locked;
     return open('Sign in to dnc', '', async () => {
       const { default: signIn } = await import('./pages/sign-in.js');
       return (page) => signIn(page, why, enter);
+    });
+  }
+  if (location.hash === '#/account' && isPasswordSession(session.key)) {
+    const leave = (/** @type {string} */ why) => {
+      history.replaceState(null, '', '/');
+      lock(why);
+    };
+    return open('Your account', '', async () => {
+      const { default: account } = await import('./pages/account.js');
+      return (page) => account(page, leave);
     });
   }
   const { entry, view } = resolve(location.hash);

@@ -29,24 +29,24 @@ function tenantChooser(names, changed) {
   return html`<label class="tenant">Tenant${input}</label>`;
 }
 
-/** @typedef {Record<'changed' | 'signIn' | 'signOut' | 'changePassword', () => void>} Actions */
+/** @typedef {Record<'changed' | 'signIn' | 'signOut', () => void>} Actions */
 
 /** @param {Actions} actions */
-function account({ signIn, signOut, changePassword }) {
+function account({ signIn, signOut }) {
   const user = session.info?.user;
   const roles = user?.roles.map((role) => ROLES[role]?.name ?? role).join(', ');
   const reach = user && !may('cluster-wide') && user.tenants.length === 1 && user.tenants[0] !== 'default';
   const about = user ? `${roles}${reach ? ` at ${user.tenants[0]}` : ''}` : 'Sign-in is not required';
   return html`<div class="account" role="group" aria-label="Account">
     <span class="avatar" aria-hidden="true">${user ? user.name.slice(0, 1) : icon('person')}</span>
-    <div><b>${user?.name ?? 'Full access'}</b><p class="hint">${about} ${isPasswordSession(session.key) ? button('Password', changePassword) : ''}</p></div>
+    <div><b>${user?.name ?? 'Full access'}</b><p class="hint">${about} ${isPasswordSession(session.key) ? html`<a href="#/account" @click=${() => setMenu(false)}>Your account</a>` : ''}</p></div>
     ${user ? button('Sign out', signOut) : session.info?.single_sign_on ? button('Sign in', signIn) : ''}
   </div>`;
 }
 
 /** @param {string[]} tenants @param {Actions} actions */
 export function navigation(tenants, actions) {
-  const current = resolve(location.hash).entry.title;
+  const current = location.hash !== '#/account' && resolve(location.hash).entry.title;
   const link = (/** @type {Entry} */ it) =>
     html`<a href=${it.views[0].path} aria-current=${it.title === current ? 'page' : 'false'}
       @click=${() => setMenu(false)}>${icon(it.icon)}${it.title}</a>`;

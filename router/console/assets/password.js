@@ -7,8 +7,9 @@ import { field, hint } from './ui.js';
 export const isPasswordSession = (/** @type {string} */ key) => key.startsWith('dncs_');
 
 /** @param {string} name @param {string} password */
-export async function startSession(name, password) {
-  const json = { name, password };
+export async function startSession(name, password, code = '') {
+  // A router of an earlier release rejects the field.
+  const json = { name, password, code: code || undefined };
   const { token: key } = await call('POST /api/v1/session/sign-in', { json, key: '', readOnly: true, seconds: 40 });
   const info = await call('GET /api/v1/session', { key });
   if (!info.user) throw new Failure('The server has not accepted your sign-in yet. Try again.');
@@ -32,29 +33,8 @@ export function extendWhileActive() {
   }, 60_000);
 }
 
-/** Whether the user changed the password, which ends all of the user's sessions. */
-export async function changePassword() {
-  const { ask } = await import('./changes.js');
-  const current = field('Current password', 'current_password', {
-    type: 'password',
-    required: true,
-    autocomplete: 'current-password',
-  });
-  const question = {
-    title: 'Change your password',
-    text: 'You will be signed out everywhere.',
-    action: 'Save',
-    fields: [current, ...newPasswordFields()],
-  };
-  return ask(question, (fields) => {
-    const json = {
-      name: session.info?.user?.name,
-      current_password: fields.current_password,
-      password: newPassword(fields),
-    };
-    return request('POST /api/v1/session/password-change', { json, key: '', seconds: 40 }, async () => true);
-  });
-}
+export const passwordField = (label = 'Password', name = 'password') =>
+  field(label, name, { type: 'password', required: true, autocomplete: 'current-password' });
 
 export const newPasswordFields = () => [
   field('New password', 'password', { type: 'password', required: true, autocomplete: 'new-password' }),

@@ -3,6 +3,7 @@
 import { html, nothing, render } from '/console/vendor/lit-html.js';
 
 import { icon } from './icons.js';
+import { PAGE_ROWS, paged } from './paging.js';
 import { mayOpen } from './routes.js';
 import { session } from './session.js';
 
@@ -120,8 +121,6 @@ export function snippet(name, text) {
     @click=${copy}>Copy</button></figcaption><pre tabindex="0">${text}</pre></figure>`;
 }
 
-const MAX_ROWS = 1000;
-
 /**
  * On a phone, each row becomes a card. A column named "Actions" has no visible heading.
  * @template T @param {string} name @param {T[]} rows @param {Record<string, (row: T) => unknown>} cells by heading
@@ -134,10 +133,13 @@ export function table(name, rows, cells, whenEmpty = '') {
     html`<th scope="col"><span class=${text === 'Actions' ? 'unseen' : ''}>${text}</span></th>`;
   const line = (/** @type {T} */ item) =>
     html`<tr>${all.map(([label, cell]) => html`<td data-label=${label}><div>${cell(item)}</div></td>`)}</tr>`;
-  return html`<div class="scroll" tabindex="0" role="group" aria-label=${name}><table aria-label=${name}>
+  const view = (
+    /** @type {T[]} */ page,
+  ) => html`<div class="scroll" tabindex="0" role="group" aria-label=${name}><table aria-label=${name}>
     <thead><tr>${Object.keys(cells).map(heading)}</tr></thead>
-    <tbody>${rows.slice(0, MAX_ROWS).map(line)}</tbody>
-  </table></div>${rows.length > MAX_ROWS ? hint(`Showing the first ${MAX_ROWS} of ${rows.length}.`) : ''}`;
+    <tbody>${page.map(line)}</tbody>
+  </table></div>`;
+  return rows.length > PAGE_ROWS ? paged(name, rows, view) : view(rows);
 }
 
 /** A failure, and where to look if it is the service's. @param {import('./api.js').Failure} error */

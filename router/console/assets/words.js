@@ -156,6 +156,6 @@ export const FAULTS = {
   stale: 'has expired',
   never_loaded: 'has not been loaded',
   not_covered: 'has not been loaded for this area code',
-  not_held: 'is not in your subscription for this number',
+  not_held: 'is not in your current subscription for this number',
   disabled: 'is turned off',
 };

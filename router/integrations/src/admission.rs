@@ -76,8 +76,17 @@ impl Integrations {
         timeout: Option<Duration>,
     ) -> Result<Ticket, AdapterError> {
         let Client { api, peer, credential, tenant, request_id } = client;
-        let head =
-            RequestHead { api, endpoint: Some(endpoint), peer, credential, tenant, request_id, timeout, omit: None };
+        let head = RequestHead {
+            api,
+            endpoint: Some(endpoint),
+            peer,
+            forwarded_for: None,
+            credential,
+            tenant,
+            request_id,
+            timeout,
+            omit: None,
+        };
         Ok(self.services().pipeline.admit(head)?)
     }
 }

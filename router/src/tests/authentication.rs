@@ -75,6 +75,7 @@ fn admit(router: &Services, path: &str, key: &str) -> Result<Ticket, Rejection> 
         api,
         endpoint,
         peer,
+        forwarded_for: None,
         credential,
         tenant: None,
         request_id,

@@ -126,6 +126,7 @@ impl TestRouter {
             api: Api::Grpc,
             endpoint: endpoint::find("POST", path),
             peer,
+            forwarded_for: None,
             credential: key.map(str::as_bytes),
             tenant: tenant.map(str::as_bytes),
             request_id: "r",

@@ -15,3 +15,9 @@ mod unread_body;
 pub use self::serve::{HttpAdapter, HttpApp, serve_grpc, serve_http};
 
 type State = std::sync::Arc<dnc_api::Context>;
+
+/// A proxy appends to the last of these headers.
+fn forwarded_for(headers: &axum::http::HeaderMap) -> Option<&[u8]> {
+    let values = headers.get_all(const { axum::http::HeaderName::from_static("x-forwarded-for") });
+    values.iter().next_back().map(axum::http::HeaderValue::as_bytes)
+}

@@ -19,6 +19,7 @@ pub fn settings() -> Settings {
     let minute = Duration::from_secs(60);
     Settings {
         authentication: AuthMode::Off,
+        sends_hsts: false,
         allowed_origins: Vec::new(),
         check_timeout: limits().deadline,
         write_timeout: minute,
@@ -58,8 +59,17 @@ pub async fn serve(fake: &FakeCluster) -> (SocketAddr, DropGuard) {
 pub fn ticket(fake: &FakeCluster, limits: Limits, api: Api, timeout: Option<Duration>) -> Ticket {
     let state = state(fake, limits, settings());
     let peer = &PeerState::default();
-    let head =
-        RequestHead { api, endpoint: None, peer, credential: None, tenant: None, request_id: "r", timeout, omit: None };
+    let head = RequestHead {
+        api,
+        endpoint: None,
+        peer,
+        forwarded_for: None,
+        credential: None,
+        tenant: None,
+        request_id: "r",
+        timeout,
+        omit: None,
+    };
     state.pipeline.admit(head).expect("admitted")
 }
 

@@ -55,6 +55,17 @@ export class Server extends Router {
     return server;
   }
 
+  /** A new server that is restored from a recovery file. */
+  static async restore(t, recoveryFile) {
+    const server = await this.launch(t, { behindProxy: true });
+    const step = (json) => server.send('', 'POST /setup', { token: server.setupLink.split('/').pop(), ...json });
+    assert.equal((await step({ recovery_file: recoveryFile })).status, 200);
+    await until('the restore is done', async () => (await step().catch(() => ({}))).state === 'done').catch((cause) =>
+      assert.fail(`${cause.message}\n${server.child.said}`),
+    );
+    return server;
+  }
+
   /** Node's own `fetch` cannot be told to trust the server's CA. */
   async fetch(path, options = {}) {
     if (this.url.startsWith('http:')) return super.fetch(path, options);

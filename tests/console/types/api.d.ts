@@ -41,6 +41,7 @@ declare namespace Api {
     'GET /api/v1/dnc/reviews': Reviews;
     'GET /api/v1/dnc/rollout': Rollout;
     'GET /api/v1/dnc/settings': TenantSettings;
+    'GET /api/v1/dnc/sign-in-policy': SignInPolicy;
     'GET /api/v1/dnc/suppression': Suppressions;
     'GET /api/v1/dnc/suppression/rules': Rules;
     'GET /api/v1/dnc/tenants': Tenants;
@@ -52,7 +53,9 @@ declare namespace Api {
     'PATCH /api/v1/dnc/policies': Policies;
     'PATCH /api/v1/dnc/registries/{id}': Registry;
     'PATCH /api/v1/dnc/settings': TenantSettings;
+    'PATCH /api/v1/dnc/sign-in-policy': SignInPolicy;
     'PATCH /api/v1/dnc/tenants/{name}': Tenant;
+    'PATCH /api/v1/dnc/users/{name}': User;
     'PATCH /api/v1/dnc/webhooks/{name}': CreatedWebhook;
     'POST /api/v1/cluster/alerts/test': AlertTest;
     'POST /api/v1/cluster/backups': BackupResult;
@@ -88,12 +91,18 @@ declare namespace Api {
     'POST /api/v1/dnc/suppression/upload-removals': UploadResult;
     'POST /api/v1/dnc/suppression/{phone}/undo': UndoResult;
     'POST /api/v1/dnc/tenants': Tenant;
+    'POST /api/v1/dnc/tenants/{name}/close': Tenant;
     'POST /api/v1/dnc/users': Invitation;
+    'POST /api/v1/dnc/users/{name}/delete': User;
+    'POST /api/v1/dnc/users/{name}/reset': Invitation;
     'POST /api/v1/dnc/webhooks': CreatedWebhook;
     'POST /api/v1/dnc/webhooks/{name}/resync': Webhook;
     'POST /api/v1/dnc/webhooks/{name}/skip': Webhook;
     'POST /api/v1/dnc/webhooks/{name}/test': DeliveryAttempt;
+    'POST /api/v1/session/account': OwnAccount;
     'POST /api/v1/session/refresh': SessionTokens;
+    'POST /api/v1/session/second-factor': RecoveryCodes;
+    'POST /api/v1/session/second-factor-secret': SecondFactorSecret;
     'POST /api/v1/session/sign-in': UserSession;
     'POST /api/v1/session/token': SessionTokens;
     'POST /api/v1/setup': SetupStatus;
@@ -124,6 +133,7 @@ declare namespace Api {
   }
   interface ApiKey {
     created_at?: string | null;
+    created_by?: string;
     expires_at?: string | null;
     id: string;
     name: string;
@@ -176,8 +186,13 @@ declare namespace Api {
     removed: number;
   }
   interface User {
+    email?: string;
+    has_second_factor?: boolean;
+    last_sign_in_at?: string;
+    link_expired?: boolean;
     name: string;
     role: string;
+    sign_ins?: Array<SignIn>;
     state: string;
     tenant: string;
   }
@@ -368,6 +383,8 @@ declare namespace Api {
     company_name?: string;
     days: Array<DayCounts>;
     exempted: number;
+    ftc_account_number?: string;
+    ftc_expires_on?: string;
     hit_rate?: number | null;
     invalid_numbers: number;
     list_ages: Array<ListAge>;
@@ -419,6 +436,8 @@ declare namespace Api {
     diagnostics?: Array<Diagnostic>;
     edition: number;
     exemption_sources: Array<ExemptionSource>;
+    ftc_account_number?: string;
+    ftc_expires_on?: string;
     holds: Holds;
     notes: Array<string>;
     opt_outs_across_campaigns: boolean;
@@ -428,6 +447,10 @@ declare namespace Api {
     suspended: string | null;
     tenant: string;
     time_zone?: string;
+  }
+  interface SignInPolicy {
+    disable_passwords: boolean;
+    require_second_factor: boolean;
   }
   interface Suppressions {
     cursor: string | null;
@@ -465,6 +488,7 @@ declare namespace Api {
     parameters: Record<string, string>;
   }
   interface Tenant {
+    closed?: boolean;
     declines?: Array<string>;
     diagnostics?: Array<Diagnostic>;
     edition: number;
@@ -667,6 +691,8 @@ declare namespace Api {
   interface Invitation {
     expires_at: string;
     link: string;
+    mail_problem?: string;
+    mailed_to?: string;
     user?: User | null;
   }
   interface Webhook {
@@ -706,11 +732,26 @@ declare namespace Api {
     status: number | null;
     type: string;
   }
+  interface OwnAccount {
+    can_mail: boolean;
+    email: string;
+    has_second_factor: boolean;
+    recovery_codes: number;
+    sign_ins: Array<Array<string>>;
+  }
   interface SessionTokens {
     expires_in: number;
     id_token?: string | null;
     refresh_token?: string | null;
     token: string;
+  }
+  interface RecoveryCodes {
+    recovery_codes: Array<string>;
+  }
+  interface SecondFactorSecret {
+    qr_code: Array<string>;
+    secret: string;
+    uri: string;
   }
   interface UserSession {
     token: string;
@@ -803,6 +844,10 @@ declare namespace Api {
   interface RuleScope {
     global: boolean;
     tenant?: string | null;
+  }
+  interface SignIn {
+    address: string;
+    started_at: string;
   }
   interface Backup {
     backup_id: string;
@@ -925,11 +970,13 @@ declare namespace Api {
     call_id?: string;
     campaign?: string;
     checked_by?: string;
+    client_address?: string;
     details?: Record<string, string>;
     event: string;
     evidence?: Array<Evidence>;
     id: string;
     key?: string;
+    key_kind?: string;
     latency_us?: number;
     phone_number?: string;
     reasons?: Array<string>;

@@ -123,6 +123,9 @@ enum Command {
         /// Mode for attempt limits, such as 3 sales calls in 24 hours. It starts as off.
         #[arg(long, value_name = "MODE", group = "modes", value_parser = ["off", "report", "enforce"])]
         attempts: Option<String>,
+        /// Change every tenant that is not closed. `dnc tenant defaults` has the modes of new tenants.
+        #[arg(long)]
+        all_tenants: bool,
         #[command(flatten)]
         client_args: ClientArgs,
     },
@@ -279,17 +282,24 @@ pub fn run(args: PolicyArgs) -> crate::CommandFuture {
             Command::Holidays(client_args) => {
                 return print(&client_args, &fetch_policies(&client_args).await?, show::holidays);
             }
-            Command::Set { hours, consent, enforce_recorded_voice, state_rules, attempts, client_args } => (
-                PoliciesPatch {
-                    hours: hours.unwrap_or_default(),
-                    consent: consent.unwrap_or_default(),
-                    enforce_recorded_voice,
-                    state_rules: state_rules.unwrap_or_default(),
-                    attempts: attempts.unwrap_or_default(),
-                    ..empty
-                },
+            Command::Set {
+                hours,
+                consent,
+                enforce_recorded_voice,
+                state_rules,
+                attempts,
+                all_tenants,
                 client_args,
-            ),
+            } => {
+                let [hours, consent, state_rules, attempts] =
+                    [hours, consent, state_rules, attempts].map(Option::unwrap_or_default);
+                let patch = PoliciesPatch { hours, consent, enforce_recorded_voice, state_rules, attempts, ..empty };
+                if all_tenants {
+                    let patch = v1::AllTenantsPatch { policies: Some(patch), settings: None };
+                    return crate::tenant::platform::patch_all(&client_args, patch).await;
+                }
+                (patch, client_args)
+            }
             Command::Defaults { kind, campaign, clear, client_args } => {
                 ensure!(
                     clear || kind.options() != v1::CallOptions::default(),

@@ -4,6 +4,7 @@
 //! `declines` names those that it has chosen not to use. Its requirements (`requires`) name the registries that must
 //! cover a number before it can be CLEAR.
 
+pub(crate) mod platform;
 mod settings;
 
 use std::collections::BTreeSet;
@@ -15,12 +16,15 @@ use dnc_client::Client;
 use dnc_core::number::area::Area;
 use dnc_core::registry::summarize_areas;
 use dnc_proto::v1::{
-    CreateTenantRequest, Holds, RegistryAreas, Requires, Tenant, TenantSettingsPatch, UpdateTenantRequest,
+    AllTenantsPatch, CreateTenantRequest, Holds, RegistryAreas, Requires, Tenant, TenantSettingsPatch,
+    UpdateTenantRequest,
 };
 
 use self::settings::SettingFlags;
 use crate::args::ClientArgs;
 use crate::{UserContext, call_and_print, call_and_print_list, connect, output, sanitize};
+
+const MAX_WARNINGS: usize = 10;
 
 /// Arguments of `dnc tenant`.
 #[derive(clap::Args)]
@@ -57,6 +61,12 @@ enum TenantCommand {
     /// Subscriptions and required registries are added to the existing ones. To replace them, pass `nothing` first:
     /// `--subscribe nothing --subscribe federal=TX`.
     Update(Box<UpdateArgs>),
+    /// Show or change the policy modes with which new tenants start.
+    Defaults(platform::DefaultsArgs),
+    /// Show each tenant's checks in a period, and what it stores.
+    Usage(platform::UsageArgs),
+    /// Close a tenant: end its keys, users and webhooks. Its opt-outs and audit records stay.
+    Close(platform::CloseArgs),
 }
 
 #[derive(clap::Args)]
@@ -72,7 +82,11 @@ struct CreateArgs {
 #[derive(clap::Args)]
 struct UpdateArgs {
     /// Tenant name.
-    name: String,
+    #[arg(required_unless_present = "all")]
+    name: Option<String>,
+    /// Change every tenant that is not closed.
+    #[arg(long, conflicts_with_all = ["name", "resource_version"])]
+    all: bool,
     /// Fail if the tenant has changed since this edition (resource version). By default, no edition is checked.
     #[arg(long = "resource-version", visible_alias = "edition", value_name = "N", default_value_t = 0)]
     resource_version: u64,
@@ -116,7 +130,11 @@ pub fn run(args: TenantArgs) -> crate::CommandFuture {
                 client_args.output.print(&current, settings::print)?;
             }
             TenantCommand::Create(create) => self::create(create).await?,
+            TenantCommand::Update(update) if update.all => return update_all(*update).await,
             TenantCommand::Update(update) => self::update(*update).await?,
+            TenantCommand::Defaults(args) => platform::defaults(args).await?,
+            TenantCommand::Usage(args) => platform::usage(args).await?,
+            TenantCommand::Close(args) => platform::close(args).await?,
         }
         Ok(ExitCode::SUCCESS)
     })
@@ -142,14 +160,26 @@ async fn create(args: CreateArgs) -> Result<()> {
     args.client_args.output.print(&created, print_tenant)
 }
 
+async fn update_all(UpdateArgs { lists, unsubscribe, settings, client_args, .. }: UpdateArgs) -> Result<ExitCode> {
+    ensure!(
+        !lists.keeps_some_requirements(),
+        "--all replaces the requirements of every tenant, so pass --requires-federal, and --requires nothing first"
+    );
+    let (holds, requires) = (lists.subscriptions()?, lists.requirements(&Requires::default())?);
+    let patch = TenantSettingsPatch { holds, requires, drops: unsubscribe, ..settings.into_patch() };
+    ensure!(patch != TenantSettingsPatch::default(), "no settings to change; pass a flag from --help");
+    let settings = Some(TenantSettingsPatch { keep_held: !replaces_existing(&lists.subscribe), ..patch });
+    platform::patch_all(&client_args, AllTenantsPatch { settings, policies: None }).await
+}
+
 async fn update(args: UpdateArgs) -> Result<()> {
-    let client = connect(&args.client_args)?;
+    let (client, name) = (connect(&args.client_args)?, args.name.unwrap_or_default());
     let mut edition = args.resource_version;
     let mut existing = Requires::default();
     if args.lists.keeps_some_requirements() {
         // Keep the other requirements. Sending the edition (resource version) that was read detects a concurrent
         // change.
-        let current = client.get_tenant(&args.name).await.user_context("failed to read the tenant")?;
+        let current = client.get_tenant(&name).await.user_context("failed to read the tenant")?;
         existing = current.requires.unwrap_or_default();
         edition = if edition == 0 { current.edition } else { edition };
     }
@@ -166,7 +196,7 @@ async fn update(args: UpdateArgs) -> Result<()> {
             drops: args.unsubscribe,
             ..patch
         };
-        let client = client.for_tenant(&args.name)?;
+        let client = client.for_tenant(&name)?;
         let updated = client.patch_tenant_settings(patch).await.user_context("failed to update the tenant")?;
         return args.client_args.output.print(&updated, settings::print);
     }
@@ -175,7 +205,7 @@ async fn update(args: UpdateArgs) -> Result<()> {
         "no settings to change; pass --subscribe, --unsubscribe, --declines, --requires or another flag from --help"
     );
     let request = UpdateTenantRequest {
-        name: args.name,
+        name,
         edition,
         holds: subscriptions,
         requires,
@@ -208,14 +238,23 @@ fn print_table(tenants: &[Tenant]) -> Result<()> {
     };
     let rows = tenants.iter().map(row);
     output::table(&["NAME", "VERSION", "SUBSCRIPTIONS", "REQUIRES"], rows)?;
-    for Tenant { name, declines, suspended, notes, diagnostics, .. } in tenants {
+    let mut warnings = Vec::new();
+    for Tenant { name, declines, suspended, closed, notes, diagnostics, .. } in tenants {
         if !declines.is_empty() {
             output::line(format_args!("{name} declines {}", declines.join(", ")))?;
+        }
+        if *closed {
+            output::line(format_args!("{name} is closed"))?;
+            continue;
         }
         if !suspended.is_empty() {
             output::line(format_args!("{name} is suspended: {}", sanitize(suspended)))?;
         }
-        crate::advice::notes(diagnostics, notes).iter().for_each(output::warning);
+        warnings.extend(crate::advice::notes(diagnostics, notes));
+    }
+    warnings.iter().take(MAX_WARNINGS).for_each(output::warning);
+    if warnings.len() > MAX_WARNINGS {
+        output::warning(format_args!("and {} more; dnc doctor sums them up", warnings.len() - MAX_WARNINGS));
     }
     Ok(())
 }

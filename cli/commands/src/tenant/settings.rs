@@ -43,10 +43,16 @@ pub struct SettingFlags {
     /// The company's time zone, such as America/Chicago. The days of reports follow it.
     #[arg(long, value_name = "ZONE")]
     time_zone: Option<String>,
+    /// The company's subscription account number (SAN) with the FTC, for reports and evidence.
+    #[arg(long, value_name = "NUMBER")]
+    ftc_account: Option<String>,
+    /// The last day of that subscription. After it, numbers that need the National DNC Registry are UNKNOWN.
+    #[arg(long, value_name = "DATE")]
+    ftc_expires: Option<String>,
     /// Suspend the tenant: its checks are rejected, and its keys can only record opt-outs, revocations and calls.
     #[arg(long, value_name = "REASON", value_parser = NonEmptyStringValueParser::new())]
     suspend: Option<String>,
-    /// End a suspension.
+    /// End a suspension, or reopen a closed tenant.
     #[arg(long, conflicts_with = "suspend")]
     resume: bool,
     /// Only for the tenant `default`: whether the cluster rejects requests that name no tenant.
@@ -69,6 +75,8 @@ impl SettingFlags {
             require_tenant: self.require_tenant,
             company_name: self.company_name,
             time_zone: self.time_zone,
+            ftc_account_number: self.ftc_account,
+            ftc_expires_on: self.ftc_expires,
             ..TenantSettingsPatch::default()
         }
     }
@@ -88,6 +96,8 @@ pub fn print(settings: &TenantSettings) -> Result<()> {
         ("tenant", settings.tenant.clone()),
         ("company name", settings.company_name.clone()),
         ("time zone", settings.time_zone.clone()),
+        ("FTC account number", settings.ftc_account_number.clone()),
+        ("FTC subscription's last day", settings.ftc_expires_on.clone()),
         ("edition", settings.edition.to_string()),
         ("subscriptions", format_subscriptions(settings.holds.as_ref())),
         ("declines", settings.declines.join(", ")),

@@ -35,7 +35,16 @@ pub fn inspect<R: Read + Seek>(name: &str, mut input: R, options: &Options) -> R
         }
         format::reject_messages(input)?;
         let head = input.whole_lines();
-        if let Ok((Format::FtcFlat | Format::Digits | Format::Vcard, None)) = format::detect(input, options)
+        let next_line = memchr::memchr_iter(b'\n', head).count() as u64 + 1;
+        input.limit().check(&input.window()[head.len()..], next_line)?;
+        let detected = match format::detect(input, options) {
+            // No layout can make such a file readable.
+            Err(error @ (ListFileError::TooManyColumns { .. } | ListFileError::LineTooLong { .. })) => {
+                return Err(error);
+            }
+            detected => detected,
+        };
+        if let Ok((Format::FtcFlat | Format::Digits | Format::Vcard, None)) = detected
             && !head.trim_ascii().is_empty()
         {
             let sample = crate::text_of(head)

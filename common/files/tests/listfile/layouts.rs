@@ -509,3 +509,12 @@ fn a_no_about_payments_ends_consent_only_if_it_is_about_calls() {
         assert_eq!(records.iter().filter(|record| record.refusal.is_some()).count(), refusals, "{column}");
     }
 }
+
+#[test]
+fn an_inspection_names_the_limit_that_a_file_exceeds() {
+    let wide = format!("Phone{}\n2015550100\n", ",Note".repeat(1_024));
+    let long = format!("Phone,Note\n2015550100,{}\n", "x".repeat(5 << 20));
+    let error = |text: String| inspect("file", Cursor::new(text), &options(OptOuts, "")).unwrap_err();
+    assert!(matches!(error(wide), ListFileError::TooManyColumns { .. }));
+    assert!(matches!(error(long), ListFileError::LineTooLong { line: 2, .. }));
+}

@@ -36,12 +36,15 @@ pub struct KeyRecord {
     pub revoked_ms: Option<u64>,
     /// Rate limit in phone numbers per second, enforced separately on each router.
     pub numbers_per_s: Option<u32>,
+    /// The key or user that created it. Empty below feature level 7.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub created_by: String,
 }
 
 /// All API keys and users of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Keys {
-    /// The catalog revision of the last change to any key or user.
+    /// The catalog revision of the last change to any key or user. From feature level 7, sessions do not count.
     pub revision: u64,
     /// The records by ID. There can be thousands.
     pub all: SharedMap<KeyId, Arc<KeyRecord>>,

@@ -7,6 +7,7 @@
 mod api_key;
 mod keys;
 mod rate;
+mod sign_in_policy;
 pub mod users;
 
 use std::fmt;
@@ -17,12 +18,11 @@ use serde::{Deserialize, Serialize};
 pub use self::api_key::{ApiKey, ParseApiKeyError};
 pub use self::keys::{KeyId, KeyRecord, Keys, ParseKeyIdError, constant_time_eq};
 pub use self::rate::RateLimiter;
+pub use self::sign_in_policy::SignInPolicy;
 use crate::base::ids::TenantId;
 
 /// The lowest cluster feature level that supports API keys.
 pub const API_KEYS_LEVEL: u32 = 2;
-/// The maximum number of API keys in the catalog.
-pub const MAX_KEYS: usize = 10_000;
 /// The maximum number of earlier clusters' HMAC keys to retain, and so the number of restores that an API key survives.
 pub const MAX_INHERITED_SECRETS: usize = 8;
 

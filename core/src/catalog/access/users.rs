@@ -1,5 +1,6 @@
 //! People who sign in with a password. The catalog has only the hashes of their passwords, links and sessions.
 
+use core::net::IpAddr;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -7,6 +8,8 @@ use sha2::{Digest, Sha256};
 
 use super::{Keys, Principal, Role, constant_time_eq};
 use crate::base::ids::TenantId;
+use crate::codec::is_default;
+use crate::registry::SealedKey;
 
 /// A session token is this prefix, a secret, `_` and the user's name. A link's token has the same form.
 pub const SESSION_PREFIX: &str = "dncs_";
@@ -27,6 +30,27 @@ pub struct User {
     pub link: Option<TokenRecord>,
     /// Oldest first.
     pub sessions: Vec<TokenRecord>,
+    /// This field and those below need feature level 7.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub second_factor: Option<SecondFactor>,
+    /// An address at which the user has received a link.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub verified_email: Option<String>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub last_sign_in_ms: Option<u64>,
+    /// Whether the credentials are from another cluster's backup.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_restored: bool,
+}
+
+/// Time-based one-time codes (RFC 6238).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SecondFactor {
+    pub secret: SealedKey,
+    /// The time step of the last code that was accepted.
+    pub last_step: u64,
+    /// The truncated hashes of the unused recovery codes.
+    pub recovery_codes: Vec<u128>,
 }
 
 /// An Argon2id hash with one lane.
@@ -42,6 +66,9 @@ pub struct PasswordHash {
 pub struct TokenRecord {
     digest: [u8; 32],
     pub expires_ms: u64,
+    /// When and from where a session was started. Needs feature level 7.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub start: Option<(u64, Option<IpAddr>)>,
 }
 
 /// Why a user's record changes.
@@ -57,12 +84,37 @@ pub enum UserEvent {
     AccessChanged,
     /// Not audited.
     SessionExtended,
+    /// This variant and those below need feature level 7.
+    SecondFactorSet,
+    SecondFactorRemoved,
+    SignedInWithRecoveryCode,
+    EmailVerified,
 }
 
 impl User {
     /// A user who is not stored yet, and cannot sign in.
     pub fn new(name: String, tenant: Option<TenantId>, role: Role) -> Self {
-        Self { name, version: 0, tenant, role, password: None, link: None, sessions: Vec::new() }
+        let (password, link, sessions, second_factor, verified_email, last_sign_in_ms, is_restored) =
+            Default::default();
+        Self {
+            name,
+            version: 0,
+            tenant,
+            role,
+            password,
+            link,
+            sessions,
+            second_factor,
+            verified_email,
+            last_sign_in_ms,
+            is_restored,
+        }
+    }
+
+    /// The user without anything that gives access, now or by a reset.
+    pub fn without_credentials(&self) -> Self {
+        let Self { version, last_sign_in_ms, .. } = *self;
+        Self { version, last_sign_in_ms, ..Self::new(self.name.clone(), self.tenant, self.role) }
     }
 
     pub fn principal(&self) -> Principal {
@@ -80,7 +132,11 @@ impl User {
 
 impl TokenRecord {
     pub fn new(token: &str, expires_ms: u64) -> Self {
-        Self { digest: Sha256::digest(token).into(), expires_ms }
+        Self { digest: Sha256::digest(token).into(), expires_ms, start: None }
+    }
+
+    pub fn digest(&self) -> &[u8] {
+        &self.digest
     }
 
     pub fn has_same_token(&self, other: &Self) -> bool {
@@ -112,7 +168,15 @@ impl UserEvent {
             Self::ResetLinkCreated => "user_reset_link_created",
             Self::AccessChanged => "user_access_changed",
             Self::SessionExtended => "user_session_extended",
+            Self::SecondFactorSet => "user_second_factor_set",
+            Self::SecondFactorRemoved => "user_second_factor_removed",
+            Self::SignedInWithRecoveryCode => "user_signed_in_with_recovery_code",
+            Self::EmailVerified => "user_email_verified",
         }
+    }
+
+    pub fn is_sign_in(self) -> bool {
+        matches!(self, Self::SignedIn | Self::SignedInWithRecoveryCode)
     }
 }
 

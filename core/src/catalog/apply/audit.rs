@@ -18,7 +18,14 @@ impl Catalog {
         let is_urgent = matches!(
             change,
             Change::RevokeKey { .. }
-                | Change::PutUser { event: UserEvent::SignedIn | UserEvent::SignedOut | UserEvent::Disabled, .. }
+                | Change::PutUser {
+                    event: UserEvent::SignedIn
+                        | UserEvent::SignedInWithRecoveryCode
+                        | UserEvent::SignedOut
+                        | UserEvent::Disabled,
+                    ..
+                }
+                | Change::DeleteUser { .. }
                 | Change::CloseAudit
                 | Change::SetSuccessor { .. }
                 | Change::SetRollout { stage: None, .. }
@@ -50,10 +57,12 @@ impl Catalog {
             | Change::SetAuditPolicy { tenant, .. }
             | Change::SetRollout { tenant, .. }
             | Change::SetLayout { tenant, .. }
+            | Change::CloseTenant { tenant, .. }
             | Change::SetWebhook { tenant, .. }
             | Change::RemoveWebhook { tenant, .. } => Some(*tenant),
             Change::PatchTenant(patch) => Some(patch.tenant),
             Change::PutUser { user, .. } => user.tenant,
+            Change::DeleteUser { tenant, .. } => *tenant,
             Change::AddRule(rule) => rule.tenant,
             Change::RemoveRule { rule } => self.rules.get(rule)?.tenant,
             Change::CreateKey(key) | Change::RotateKey { successor: key, .. } => key.tenant,

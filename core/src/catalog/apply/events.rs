@@ -2,9 +2,10 @@
 //! resource version that starts at 1 and detects lost updates.
 
 use crate::base::ids::TenantId;
-use crate::base::release::EVENTS_LEVEL;
+use crate::base::release::{EVENTS_LEVEL, LEVEL_7};
+use crate::catalog::allowance::Resource;
 use crate::catalog::tenant::Tenant;
-use crate::catalog::webhook::{Direction, MAX_WEBHOOKS, MAX_WEBHOOKS_PER_TENANT, Webhook};
+use crate::catalog::webhook::{Direction, MAX_WEBHOOKS_PER_TENANT, Webhook};
 use crate::catalog::{Catalog, CatalogRejection, Decision};
 use crate::registry::check_name;
 
@@ -37,11 +38,15 @@ impl Catalog {
             Some(_) => {}
             None if webhook.edition != 1 => return Err(CatalogRejection::UnknownWebhook),
             None if updated.webhooks.len() >= MAX_WEBHOOKS_PER_TENANT => {
-                return Err(CatalogRejection::Full("webhooks".into()));
+                return Err(self.tenant_limit(Resource::Webhooks, MAX_WEBHOOKS_PER_TENANT));
+            }
+            None if self.level >= LEVEL_7 => {
+                self.check_open(Some(tenant))?;
+                self.check_allowance(Resource::Webhooks, (Some(tenant), 1), 0)?;
             }
             None => {
                 let owners = self.tenants.values().flat_map(|owner| owner.webhooks.keys().map(|_| Some(owner.id)));
-                self.check_share("webhooks", MAX_WEBHOOKS, Some(tenant), owners)?;
+                self.check_share("webhooks", Resource::Webhooks.limit_before_level_7(), Some(tenant), owners)?;
             }
         }
         // Routers pause webhooks after any restore, so a pause must not prevent a more complete restore from replacing

@@ -3,13 +3,16 @@
 
 use std::sync::Arc;
 
-use crate::base::release::{LEVEL_5, LEVEL_6};
+use crate::base::ids::TenantId;
+use crate::base::release::{LEVEL_5, LEVEL_6, LEVEL_7};
 use crate::catalog::access::users::{User, UserEvent};
-use crate::catalog::access::{self, ApiKey, KeyId, KeyRecord, MAX_INHERITED_SECRETS, MAX_KEYS};
+use crate::catalog::access::{self, ApiKey, KeyId, KeyRecord, MAX_INHERITED_SECRETS};
+use crate::catalog::allowance::Resource;
 use crate::catalog::{Catalog, CatalogRejection, Decision};
 use crate::registry::check_name;
 
-const MAX_USERS: usize = 5_000;
+/// The records of expired and revoked keys are removed once there are this many.
+const MAX_INACTIVE_KEYS: usize = 10_000;
 
 impl Catalog {
     pub(super) fn create_key(&mut self, key: KeyRecord) -> Result<Decision, CatalogRejection> {
@@ -70,7 +73,7 @@ impl Catalog {
         if keys.iter().any(|key| key.tenant.is_some_and(|tenant| !self.tenants.contains_key(&tenant))) {
             return Err(CatalogRejection::UnknownTenant);
         }
-        if self.keys.all.len() + keys.len() > MAX_KEYS {
+        if self.level < LEVEL_7 && self.keys.all.len() + keys.len() > Resource::Keys.limit_before_level_7() {
             return Err(CatalogRejection::Full("keys".into()));
         }
         self.keys.inherited_secrets = hmac_keys.into_iter().take(MAX_INHERITED_SECRETS).collect();
@@ -89,19 +92,35 @@ impl Catalog {
         if user.version != stored.map_or(0, |stored| stored.version) + 1 {
             return Err(CatalogRejection::ConcurrentChange);
         }
-        if user.tenant.is_some_and(|tenant| !self.tenants.contains_key(&tenant)) {
-            return Err(CatalogRejection::UnknownTenant);
-        }
-        if stored.is_none() {
-            self.check_share("users", MAX_USERS, user.tenant, self.keys.users.values().map(|other| other.tenant))?;
+        // A restore brings what its source had accepted.
+        let is_restored = self.level >= LEVEL_7 && event == UserEvent::Restored;
+        self.check_open(user.tenant)?;
+        if self.level < LEVEL_7 && stored.is_none() {
+            let owners = self.keys.users.values().map(|other| other.tenant);
+            self.check_share("users", Resource::Users.limit_before_level_7(), user.tenant, owners)?;
+        } else if self.level >= LEVEL_7 && !is_restored && stored.is_none_or(|stored| stored.tenant != user.tenant) {
+            self.check_allowance(Resource::Users, (user.tenant, 1), 0)?;
         }
         self.keys.users.insert(user.name.clone(), Arc::new(user));
-        // An extension invalidates no cached credential, and needs no backup.
-        if event == UserEvent::SessionExtended {
+        // Sessions are in no backup, and routers do not cache them.
+        let is_session = self.level >= LEVEL_7 && matches!(event, UserEvent::SignedIn | UserEvent::SignedOut);
+        if is_session || event == UserEvent::SessionExtended {
             self.bump_revision();
             return self.success();
         }
         self.bump_keys_revision()
+    }
+
+    pub(super) fn delete_user(&mut self, name: &str, tenant: Option<TenantId>) -> Result<Decision, CatalogRejection> {
+        self.check_level(LEVEL_7)?;
+        match self.keys.users.get(name) {
+            None => self.success(),
+            Some(user) if user.tenant != tenant => Err(CatalogRejection::ConcurrentChange),
+            Some(_) => {
+                self.keys.users.remove(name);
+                self.bump_keys_revision()
+            }
+        }
     }
 
     fn insert_key(&mut self, key: KeyRecord) -> Result<(), CatalogRejection> {
@@ -109,15 +128,20 @@ impl Catalog {
         if key.id != ApiKey::id(&key.digest) || self.keys.all.contains_key(&key.id) {
             return Err(CatalogRejection::InvalidKey);
         }
-        if key.tenant.is_some_and(|tenant| !self.tenants.contains_key(&tenant)) {
-            return Err(CatalogRejection::UnknownTenant);
-        }
+        self.check_open(key.tenant)?;
         let active = || self.keys.all.iter().filter(|(_, existing)| existing.is_active(key.created_ms));
-        // Counting is slow, and below this size no tenant can have used up its share.
-        if self.keys.all.len() >= MAX_KEYS / 4 {
-            self.check_share("keys", MAX_KEYS, key.tenant, active().map(|(_, existing)| existing.tenant))?;
-        }
-        if self.keys.all.len() >= MAX_KEYS {
+        let (count, limit) = (self.keys.all.len(), Resource::Keys.limit_before_level_7());
+        let removes_inactive = if self.level >= LEVEL_7 {
+            self.check_allowance(Resource::Keys, (key.tenant, 1), key.created_ms)?;
+            count - active().count() >= MAX_INACTIVE_KEYS
+        } else {
+            // Counting is slow, and below this size no tenant can have used up its share.
+            if count >= limit / 4 {
+                self.check_share("keys", limit, key.tenant, active().map(|(_, existing)| existing.tenant))?;
+            }
+            count >= limit
+        };
+        if removes_inactive {
             self.keys.all = active().map(|(id, existing)| (*id, Arc::clone(existing))).collect();
         }
         self.keys.all.insert(key.id, Arc::new(key));
@@ -156,6 +180,7 @@ mod tests {
             expires_ms: None,
             revoked_ms: None,
             numbers_per_s: None,
+            created_by: String::new(),
         };
         (key, record)
     }

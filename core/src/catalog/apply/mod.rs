@@ -30,8 +30,9 @@ use std::collections::BTreeMap;
 use super::history::ViewParts;
 use super::{Catalog, CatalogRejection, Change, Decision};
 use crate::base::ids::TenantId;
-use crate::base::release::LEVEL_5;
+use crate::base::release::{LEVEL_5, LEVEL_7};
 use crate::base::share::{Requester, Shortage, Usage};
+use crate::catalog::allowance::Resource;
 use crate::catalog::tenant::SettingsPatch;
 use crate::codec::{self, CodecError};
 
@@ -75,7 +76,8 @@ impl Catalog {
     }
 
     fn dispatch(&mut self, change: Change) -> Decision {
-        let before = self.revision;
+        let (before, entries) = (self.revision, self.entry_count());
+        let adds_key = matches!(change, Change::CreateKey(_) | Change::RotateKey { .. });
         if self.bootstrap.is_none() && !matches!(change, Change::Bootstrap(_)) {
             return Decision::Rejected(CatalogRejection::NotBootstrapped);
         }
@@ -118,7 +120,10 @@ impl Catalog {
             Change::RemoveDiscarded { registry, versions, still_stored } => {
                 self.remove_discarded(registry, &versions, &still_stored)
             }
-            Change::CreateTenant { name, terms } => self.create_tenant(name, terms),
+            Change::CreateTenant { name, terms } => self.create_tenant(name, terms, None),
+            Change::CreateTenantWithModes { name, terms, modes } => self.create_tenant(name, terms, Some(modes)),
+            Change::CloseTenant { tenant, now_ms } => self.close_tenant(tenant, now_ms),
+            Change::DeleteUser { name, tenant } => self.delete_user(&name, tenant),
             Change::UpdateTenant { tenant, edition, terms } => {
                 self.patch_tenant(0, SettingsPatch { terms: Some(terms), ..SettingsPatch::new(tenant, Some(edition)) })
             }
@@ -179,7 +184,19 @@ impl Catalog {
             Change::RemoveWebhook { tenant, name } => self.remove_webhook(tenant, &name),
         };
         debug_assert!(self.revision == before || self.revision == before + 1);
+        if self.level >= LEVEL_7 && self.revision > before && self.entry_count() < entries + usize::from(adds_key) {
+            self.removal_revision = self.revision;
+        }
         decision.unwrap_or_else(Decision::Rejected)
+    }
+
+    fn tenant_limit(&self, resource: Resource, limit: usize) -> CatalogRejection {
+        let resource = resource.as_str().into();
+        if self.level >= LEVEL_7 {
+            CatalogRejection::TenantLimit { resource, limit }
+        } else {
+            CatalogRejection::Full(resource)
+        }
     }
 
     /// Checks that `owner` may add one more entry without exceeding `limit` or, from feature level 5, its fair share of

@@ -272,6 +272,8 @@ impl Change {
                 | Change::EndSync { .. }
                 | Change::ScheduleSync { .. }
                 | Change::CreateTenant { .. }
+                | Change::CreateTenantWithModes { .. }
+                | Change::CloseTenant { .. }
                 | Change::UpdateTenant { .. }
                 | Change::PatchTenant(_)
                 | Change::SetAuditPolicy { .. }

@@ -5,15 +5,25 @@
 //! - A rollout `stage` is the percentage of numbers for which a registry is enforced. `None` means full enforcement.
 //! - The *view* is the part of the catalog that can affect a verdict.
 
+use std::sync::Arc;
+
 use crate::base::ids::TenantId;
+use crate::base::release::LEVEL_7;
+use crate::catalog::access::KeyRecord;
 use crate::catalog::audit::RecordingMode;
 use crate::catalog::rollout::can_roll_out;
-use crate::catalog::tenant::{ListTerms, SettingsPatch, Subscriptions, Tenant};
+use crate::catalog::tenant::{DEFAULT_TENANT_ID, ListTerms, PolicyModes, SettingsPatch, Subscriptions, Tenant};
 use crate::catalog::{Catalog, CatalogRejection, Decision, MAX_TENANTS};
 use crate::registry::check_name;
 
 impl Catalog {
-    pub(super) fn create_tenant(&mut self, name: String, terms: ListTerms) -> Result<Decision, CatalogRejection> {
+    pub(super) fn create_tenant(
+        &mut self,
+        name: String,
+        terms: ListTerms,
+        modes: Option<PolicyModes>,
+    ) -> Result<Decision, CatalogRejection> {
+        self.check_level(modes.map_or(0, |_| LEVEL_7))?;
         check_name(&name)?;
         if let Some(existing) = self.tenants.get_by_name(&name) {
             return if existing.terms == terms {
@@ -30,9 +40,41 @@ impl Catalog {
         }
         self.last_ids.tenant += 1;
         let id = TenantId(self.last_ids.tenant);
-        self.tenants.insert(Tenant::new(id, &name, terms));
+        let mut tenant = Tenant::new(id, &name, terms);
+        modes.unwrap_or_default().apply_to(&mut tenant.options.policies);
+        self.tenants.insert(tenant);
         let revision = self.bump_view_revision();
         Ok(Decision::Tenant { id, revision })
+    }
+
+    /// Suspends a tenant, revokes its keys, and deletes its users and webhooks.
+    pub(super) fn close_tenant(&mut self, id: TenantId, now_ms: u64) -> Result<Decision, CatalogRejection> {
+        self.check_level(LEVEL_7)?;
+        let existing = self.tenants.get(&id).filter(|_| id != DEFAULT_TENANT_ID);
+        let mut tenant = Tenant::clone(existing.ok_or(CatalogRejection::UnknownTenant)?);
+        if tenant.options.is_closed {
+            return self.success();
+        }
+        (tenant.options.is_closed, tenant.options.suspended) = (true, Some("closed".into()));
+        self.tenants.insert(Tenant { edition: tenant.edition + 1, webhooks: Default::default(), ..tenant });
+        let before = self.keys.clone();
+        for key in before.all.values().filter(|key| key.tenant == Some(id) && key.is_active(now_ms)) {
+            self.keys.all.insert(key.id, Arc::new(KeyRecord { revoked_ms: Some(now_ms), ..KeyRecord::clone(key) }));
+        }
+        for user in before.users.values().filter(|user| user.tenant == Some(id)) {
+            self.keys.users.remove(&user.name);
+        }
+        self.keys.revision = self.bump_view_revision();
+        self.success()
+    }
+
+    /// Checks that the owner of a new key, user or webhook exists and is not closed.
+    pub(super) fn check_open(&self, owner: Option<TenantId>) -> Result<(), CatalogRejection> {
+        match owner.map(|id| self.tenants.get(&id)) {
+            Some(None) => Err(CatalogRejection::UnknownTenant),
+            Some(Some(tenant)) if tenant.options.is_closed => Err(CatalogRejection::TenantClosed),
+            _ => Ok(()),
+        }
     }
 
     /// Applies a patch, if the cluster's feature level is at least `min_level`.
@@ -50,6 +92,7 @@ impl Catalog {
         if let Some(reason) = suspension {
             updated.options.suspended = Some(reason).filter(|reason| !reason.is_empty());
         }
+        updated.options.is_closed &= updated.options.suspended.is_some();
         for (id, stage) in rollout {
             let registry =
                 self.registries.get(&id).filter(|existing| existing.owner.is_none_or(|owner| owner == tenant));

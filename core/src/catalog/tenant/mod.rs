@@ -2,6 +2,7 @@
 //! before it is CLEAR for them.
 
 mod collection;
+mod modes;
 mod options;
 mod patch;
 mod policies;
@@ -11,7 +12,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 pub use self::collection::Tenants;
-pub use self::options::{ExemptionSource, TenantOptions};
+pub use self::modes::PolicyModes;
+pub use self::options::{ExemptionSource, FtcSubscription, TenantOptions};
 pub use self::patch::SettingsPatch;
 use crate::base::ids::{RegistryId, TenantId};
 use crate::catalog::audit::TenantAuditPolicy;
@@ -94,6 +96,10 @@ impl Tenant {
     pub fn new(id: TenantId, name: &str, terms: ListTerms) -> Tenant {
         let (audit, rollout, webhooks, options, layouts, law_tables) = Default::default();
         Tenant { id, name: name.into(), terms, edition: 1, audit, rollout, webhooks, options, layouts, law_tables }
+    }
+
+    pub fn layouts_kib(&self) -> usize {
+        self.layouts.values().map(String::len).sum::<usize>().div_ceil(1_024)
     }
 
     /// Returns whether the tenant owns a registry or subscribes to any part of it.

@@ -6,8 +6,11 @@ use jiff::ToSpan;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
+use super::PolicyModes;
 use crate::base::ids::RegistryId;
 use crate::base::scope_name::DeclaredNames;
+use crate::catalog::access::SignInPolicy;
+use crate::codec::is_default;
 use crate::optouts::exemption::{Exemption, is_same_source};
 use crate::optouts::suppression::{Origin, Scope};
 use crate::policy::{PolicyRules, PolicySettings};
@@ -43,6 +46,41 @@ pub struct TenantOptions {
     /// Whether the tenant has ever imported answers from the Reassigned Numbers Database. Needs feature level 6.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_reassigned_answers: bool,
+    /// This field and those below need feature level 7.
+    #[serde(skip_serializing_if = "is_default")]
+    pub ftc_subscription: FtcSubscription,
+    /// A closed tenant is also suspended.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_closed: bool,
+    /// Whether someone has set a policy mode, if only to the one that it had.
+    #[serde(skip_serializing_if = "is_default")]
+    pub has_chosen_modes: bool,
+    /// For the tenant's users.
+    #[serde(skip_serializing_if = "is_default")]
+    pub sign_in: SignInPolicy,
+    /// Only for the default tenant: the policy for all users.
+    #[serde(skip_serializing_if = "is_default")]
+    pub global_sign_in: SignInPolicy,
+    /// Only for the default tenant: see [`super::Tenants::default_modes`].
+    #[serde(skip_serializing_if = "is_default")]
+    pub new_tenant_modes: Option<PolicyModes>,
+}
+
+/// A seller's own subscription to the National DNC Registry, which 16 CFR 310.8 requires.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FtcSubscription {
+    /// The subscription account number (SAN).
+    pub account_number: String,
+    /// Its last day.
+    pub expires_on: Option<Date>,
+}
+
+impl FtcSubscription {
+    /// Its last day, if that has passed.
+    pub fn lapse(&self, today: Date) -> Option<Date> {
+        self.expires_on.filter(|last_day| *last_day < today)
+    }
 }
 
 /// A system that supplies exemptions, which apply only as long as its data is reimported regularly.

@@ -71,8 +71,14 @@ impl SettingsPatch {
         // `declines` holds the shared registries that the tenant ignores in areas that it does not subscribe to.
         let declines_more = |options: &TenantOptions| !options.declines.is_subset(&before.options.declines);
         let stops_requiring = |options: &TenantOptions| before.options.require_tenant && !options.require_tenant;
+        let drops_expiry = |options: &TenantOptions| {
+            before.options.ftc_subscription.expires_on.is_some() && options.ftc_subscription.expires_on.is_none()
+        };
         self.terms.as_ref().is_some_and(|terms| terms.is_looser_than(&before.terms))
-            || self.options.as_ref().is_some_and(|options| declines_more(options) || stops_requiring(options))
+            || self
+                .options
+                .as_ref()
+                .is_some_and(|options| declines_more(options) || stops_requiring(options) || drops_expiry(options))
     }
 }
 

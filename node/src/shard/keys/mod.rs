@@ -389,6 +389,8 @@ pub fn shared_value(name: SharedValueName) -> Vec<u8> {
         SharedValueName::BackupStart => vec![SHARED_VALUE, b'b'],
         SharedValueName::UnbrokenService => vec![SHARED_VALUE, b'u'],
         SharedValueName::Alerts => vec![SHARED_VALUE, b'n'],
+        SharedValueName::DeliveryPage(page) => KeyBuilder::new(SHARED_VALUE).byte(b'D').u32(page).0,
+        SharedValueName::InboundActivityPage(page) => KeyBuilder::new(SHARED_VALUE).byte(b'I').u32(page).0,
     }
 }
 

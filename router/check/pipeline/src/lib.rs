@@ -16,6 +16,7 @@ mod admission;
 mod attempts;
 mod authentication;
 mod batch;
+mod client_address;
 mod context;
 mod evaluate;
 mod gate;
@@ -24,6 +25,7 @@ mod packed;
 mod policy;
 mod recording;
 mod request;
+mod security_log;
 pub mod telemetry;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
@@ -54,6 +56,7 @@ pub use self::outputs::{AuditIds, AuditSink, CheckEvents, CheckRecord, EventSink
 pub use self::packed::packed_response;
 use self::policy::PolicyCache;
 pub use self::request::{Api, Rejection, RequestHead, RequestTooLarge, TenantError, request_id};
+pub use self::security_log::{SecurityEvent, SecurityLog};
 pub use self::ticket::{Ticket, TicketWatch, memory_cost, time_budget};
 
 /// The pipeline of one router. Clones share it.
@@ -88,6 +91,8 @@ pub struct AuthSettings {
     pub tokens: Option<jwt::TokenVerifier>,
     /// Rate limits by tenant.
     pub tenant_limits: Vec<TenantLimit>,
+    /// The proxies whose `X-Forwarded-For` names the client.
+    pub trusted_proxies: Vec<ipnet::IpNet>,
 }
 
 struct Stages {
@@ -109,7 +114,7 @@ impl Pipeline {
     pub fn new(cluster: SharedCluster, limits: Limits, auth: AuthSettings, outputs: Outputs) -> Self {
         Self(Arc::new(Stages {
             connections: Connections::new(limits.max_connections, auth.mode == AuthMode::Required),
-            authentication: Authentication::new(auth, cluster.clone()),
+            authentication: Authentication::new(auth, cluster.clone(), SecurityLog::new(Arc::clone(&outputs.audit))),
             admission: Admission::new(&limits),
             batcher: Batcher::default(),
             attempts: AttemptClient::new(cluster.clone()),
@@ -128,6 +133,10 @@ impl Pipeline {
     /// The audit log that this pipeline writes to.
     pub fn audit(&self) -> &Arc<dyn AuditSink> {
         &self.0.outputs.audit
+    }
+
+    pub fn security_log(&self) -> &SecurityLog {
+        &self.0.authentication.security_log
     }
 
     /// Reserves a slot for a connection. Returns `None` at the connection limit, unless another connection can be

@@ -45,6 +45,8 @@ pub struct RequestHead<'a> {
     pub endpoint: Option<&'a Endpoint>,
     /// The state of the client's connection.
     pub peer: &'a PeerState,
+    /// The last `X-Forwarded-For` header.
+    pub forwarded_for: Option<&'a [u8]>,
     /// The API key or JWT.
     pub credential: Option<&'a [u8]>,
     /// The tenant name that the client sent, not yet validated.

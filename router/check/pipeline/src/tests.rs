@@ -56,6 +56,7 @@ fn admit(pipeline: &Pipeline, path: &str, timeout: Option<Duration>) -> Result<T
         api: Api::Grpc,
         endpoint,
         peer,
+        forwarded_for: None,
         credential: None,
         tenant: None,
         request_id: "r",

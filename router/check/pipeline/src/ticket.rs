@@ -1,5 +1,6 @@
 //! The [`Ticket`] of an admitted request: its identity, tenant, time budget and reserved capacity.
 
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
@@ -9,6 +10,7 @@ use dnc_cluster::shares::{Account, Permit};
 use dnc_core::base::failure::InvalidField;
 use dnc_core::base::ids::TenantId;
 use dnc_core::catalog::access::Principal;
+use dnc_core::catalog::audit::{ActorClient, ActorKind};
 use dnc_core::catalog::tenant::{DEFAULT_TENANT, DEFAULT_TENANT_ID};
 use dnc_meta_client::CatalogSnapshot;
 use dnc_proto::endpoint::{Access, Endpoint, NO_HANDLER, Reach, Weight};
@@ -38,6 +40,7 @@ pub(crate) struct TicketData {
     pub stages: Arc<Stages>,
     pub api: Api,
     pub request_id: String,
+    client_address: Option<IpAddr>,
     pub session: Option<Session>,
     /// The time limit for each check.
     pub check_timeout: Duration,
@@ -86,7 +89,8 @@ impl Ticket {
             Some(b"reports") => true,
             Some(_) => return Err(InvalidField::new(dnc_proto::OMIT_KEY, "must be `reports`").into()),
         };
-        let account = account_to_charge(endpoint, tenant.ok(), session.as_ref(), &head);
+        let client_address = stages.authentication.client_address(&head);
+        let account = account_to_charge(endpoint, tenant.ok(), session.as_ref(), client_address);
         let is_anonymous_watch = (endpoint.access, endpoint.weight) == (Access::Open, Weight::Subscription)
             && stages.connections.is_anonymous(head.peer);
         let is_for_tenant = endpoint.takes_tenant && tenant.is_ok();
@@ -105,6 +109,7 @@ impl Ticket {
             stages: Arc::clone(stages),
             api: head.api,
             request_id: head.request_id.to_owned(),
+            client_address,
             check_timeout: time_budget(head.timeout, stages.limits.deadline),
             omits_reports,
             is_defaulted: AtomicBool::new(is_for_tenant && requested.is_none() && snapshot.catalog.tenants.len() > 1),
@@ -192,6 +197,11 @@ impl Ticket {
         self.0.stages.admission.queues(self.0.account)
     }
 
+    /// How the client authenticated, and its address.
+    pub fn client(&self) -> ActorClient {
+        ActorClient { kind: self.session().map_or(ActorKind::Anonymous, Session::kind), address: self.0.client_address }
+    }
+
     /// The client's session, if the request was authenticated.
     pub fn session(&self) -> Option<&Session> {
         self.0.session.as_ref()
@@ -209,7 +219,7 @@ impl Ticket {
         }
         let output = tokio::select! {
             biased;
-            output = actor::run_as(Arc::clone(session.name()), handler) => output,
+            output = actor::run_as_client(Arc::clone(session.name()), self.client(), handler) => output,
             error = session.clone().invalidated() => return Err(error.after_admission(is_check)),
         };
         session.recheck().map(|()| output).map_err(|error| error.after_admission(is_check))
@@ -225,7 +235,8 @@ fn served_tenant(
     let id = resolve_tenant(snapshot, requested)?;
     let Some(options) = snapshot.catalog.tenants.get(&id).map(|tenant| &tenant.options) else { return Ok(id) };
     // Administrators can still manage a suspended tenant.
-    let is_blocked = endpoint.weight.counts_as_check() || (has_tenant_key && !endpoint.while_suspended);
+    let is_blocked =
+        endpoint.weight.counts_as_check() || (has_tenant_key && (options.is_closed || !endpoint.while_suspended));
     match requested {
         None if options.require_tenant => Err(TenantError::Missing),
         _ if options.suspended.is_some() && is_blocked => Err(TenantError::Suspended),
@@ -239,7 +250,7 @@ fn account_to_charge(
     endpoint: &Endpoint,
     tenant: Option<TenantId>,
     session: Option<&Session>,
-    head: &RequestHead<'_>,
+    client_address: Option<IpAddr>,
 ) -> Account {
     match (endpoint.access, tenant) {
         (Access::Guarded(_, Reach::Tenant), Some(tenant))
@@ -248,7 +259,7 @@ fn account_to_charge(
             Account::Tenant(tenant)
         }
         (Access::Guarded(..), _) if !endpoint.takes_tenant || session.is_some() => Account::Cluster,
-        _ => Account::Anonymous(head.peer.address().map(|address| address.ip())),
+        _ => Account::Anonymous(client_address),
     }
 }
 

@@ -109,7 +109,11 @@ export default function keys(page) {
       'Keys',
       keys,
       {
-        Name: (it) => [html`<b>${it.name}</b>`, hint(html`<code>${it.id}</code>`)],
+        Name: (it) => [
+          html`<b>${it.name}</b>`,
+          hint(html`<code>${it.id}</code>`),
+          hint(it.created_by && `Created by ${it.created_by}`),
+        ],
         Role: (it) => [
           ROLES[it.role]?.name ?? it.role,
           hint(it.numbers_per_s ? `${count(it.numbers_per_s)} numbers per second` : ''),

@@ -1,7 +1,8 @@
 // Signing in, with the company's identity provider, a password or an API key.
 
-import { call, Failure } from '../api.js';
-import { startSession } from '../password.js';
+import { call, Failure, request } from '../api.js';
+import { passwordField } from '../password.js';
+import { signInWithCode } from '../second-factor.js';
 import { remember, session } from '../session.js';
 import { startSignIn } from '../sso.js';
 import { field, folded, form, hint, html, note, outcome, primary, submit } from '../ui.js';
@@ -11,16 +12,32 @@ import { sentence } from '../words.js';
 export default function signIn(page, why, enter) {
   const hasSso = session.info?.single_sign_on;
   const hasPasswords = session.info?.password_sign_in;
-  const password = page.task((_, /** @type {Fields} */ it) => startSession(it.name, it.password).then(enter));
+  const password = page.task(async (_, /** @type {Fields} */ it) => {
+    const info = await signInWithCode(it.name, it.password);
+    if (info) enter(info);
+  });
+  const sent = async () =>
+    'If that account has a confirmed email address, a link is on its way. Otherwise, ask your administrator.';
+  const reset = page.task((_, /** @type {Fields} */ json) =>
+    request('POST /api/v1/session/password-reset', { json, key: '' }, sent),
+  );
   const withPassword = () => [
     form(
-      (fields) => password.once(fields),
+      (fields) => password.run(fields),
       field('Email or username', 'name', { required: true, autocomplete: 'username' }),
-      field('Password', 'password', { type: 'password', required: true, autocomplete: 'current-password' }),
+      passwordField(),
       submit('Sign in'),
     ),
     outcome(password),
-    hint('If you forgot your password, ask your administrator for a new link.'),
+    folded(
+      'Forgot your password?',
+      form(
+        (fields) => reset.once(fields),
+        field('Your account', 'name', { required: true, autocomplete: 'username' }),
+        submit('Email me a link'),
+      ),
+      outcome(reset),
+    ),
   ];
   const redirect = page.task(startSignIn);
   const attempt = page.task(async (signal, /** @type {string} */ key) => {

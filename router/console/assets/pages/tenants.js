@@ -1,11 +1,15 @@
-// Tenants: create, subscribe to lists, suspend and resume.
+// Tenants: create, subscribe to lists, suspend, resume and close.
 
 import { explained, notesOf } from '../advice.js';
 import { call } from '../api.js';
 import { changes } from '../changes.js';
-import { listed, split } from '../format.js';
+import { download } from '../files.js';
+import { listed, some, split } from '../format.js';
+import { isAdmin } from '../session.js';
 import { badge, button, cardWith, field, hint, html, note, primary, row, shown, table } from '../ui.js';
 import { listName } from '../words.js';
+
+const MAX_NOTES = 5;
 
 /** @param {Api.Areas | undefined} areas */
 const areasText = (areas) => (Array.isArray(areas) ? areas.join(', ') : (areas ?? ''));
@@ -104,6 +108,40 @@ export default function tenants(page) {
       ({ reason }) => setSuspended(name, reason),
     );
 
+  /** @param {string} name */
+  async function exportAll(name) {
+    await download(`${name}-opt-outs.csv`, 'GET /api/v1/dnc/suppression/export', { tenant: name });
+    await download(`${name}-audit.csv`, 'GET /api/v1/dnc/audit/export', { tenant: name, seconds: 3600 });
+    return `Saved the opt-outs and the audit records of ${name}.`;
+  }
+  /** @param {string} name */
+  const close = (name) =>
+    change.ask(
+      {
+        title: `Close ${name}?`,
+        text: 'Its keys, people and webhooks end immediately, and cannot be brought back. Its opt-outs and audit records stay.',
+        action: 'Close',
+        danger: true,
+        fields: field('Download its opt-outs and audit records', 'exports', { type: 'checkbox', checked: true }),
+      },
+      async ({ exports }) => {
+        await call('POST /api/v1/dnc/tenants/{name}/close', { path: { name }, json: {}, seconds: 40 });
+        return `${name} is closed. ${exports ? await exportAll(name).catch(() => 'Its download failed. Select Export to try again.') : ''}`;
+      },
+    );
+
+  /** @param {Api.Tenant} tenant */
+  const state = ({ closed, suspended }) => {
+    if (closed) return badge('', 'Closed');
+    return suspended ? [badge('bad', 'Suspended'), hint(suspended)] : badge('good', 'Active');
+  };
+  /** @param {Api.Tenant[]} tenants */
+  function notes(tenants) {
+    const all = tenants.filter((it) => !it.closed).flatMap(notesOf);
+    const more = all.length > MAX_NOTES && `And ${some(all.length - MAX_NOTES, 'more note')}.`;
+    return [all.slice(0, MAX_NOTES).map((it) => note('warn', explained(it))), hint(more)];
+  }
+
   /** @param {Api.Holds} holds */
   const subscribed = (holds) =>
     holds === 'everything'
@@ -117,16 +155,18 @@ export default function tenants(page) {
     table('Tenants', tenants, {
       Name: (it) => html`<b>${it.name}</b>`,
       'Subscribed to': ({ holds }) => (Object.keys(holds).length ? subscribed(holds) : 'No list'),
-      Status: (it) => (it.suspended ? [badge('bad', 'Suspended'), hint(it.suspended)] : badge('good', 'Active')),
+      Status: state,
       Actions: (it) =>
         row(
           button('Lists', () => subscribe(it), `of ${it.name}`),
           it.suspended
             ? button('Resume', () => change.run(() => setSuspended(it.name, '')), it.name)
             : button('Suspend', () => suspend(it.name), it.name),
+          isAdmin() && it.closed ? button('Export', () => change.run(() => exportAll(it.name)), it.name) : '',
+          isAdmin() && !it.closed && it.name !== 'default' ? button('Close', () => close(it.name), it.name) : '',
         ),
     }),
-    tenants.flatMap(notesOf).map((it) => note('warn', explained(it))),
+    notes(tenants),
   ];
   return () => cardWith('Tenants', all.value && primary('Create a tenant', create), change.view(), shown(all, list));
 }

@@ -121,6 +121,8 @@ pub fn record_to_proto(
         brand: context.brand,
         campaign: context.campaign,
         key: context.key,
+        key_kind: context.key_kind,
+        client_address: context.client_address,
         router: context.router,
         api: context.api,
         latency_us: record.micros,

@@ -82,11 +82,7 @@ impl CatalogBackup {
     /// Copies the backed-up data from `catalog`.
     pub fn from_catalog(catalog: &Catalog) -> Self {
         let keys = || ApiKeyBackup {
-            // Without keys there is no reason to store the secret.
-            hmac_keys: match catalog.keys.all.is_empty() {
-                true => Vec::new(),
-                false => catalog.hmac_key().into_iter().chain(catalog.keys.inherited_secrets.iter().copied()).collect(),
-            },
+            hmac_keys: hmac_keys(catalog),
             users: catalog
                 .keys
                 .users
@@ -140,6 +136,12 @@ impl CatalogBackup {
         let rules = self.rules.iter().cloned().map(RestorePart::Rule);
         registries.chain(tenants).chain(rules)
     }
+}
+
+/// The secrets of a catalog's API keys. Without keys there is no reason to store them.
+pub fn hmac_keys(catalog: &Catalog) -> Vec<[u8; 32]> {
+    let all = catalog.hmac_key().into_iter().chain(catalog.keys.inherited_secrets.iter().copied());
+    all.filter(|_| !catalog.keys.all.is_empty()).collect()
 }
 
 /// Removes a registry's list, and makes any scheduled sync due now. The numbers that the list covered are UNKNOWN until

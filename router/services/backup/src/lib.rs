@@ -183,7 +183,8 @@ impl Backups {
         let work = async {
             let store =
                 BackupStore::open(&request.place, &self.list_options.sync).await?.with_keys(&self.options).await?;
-            self.run_restore(&store, request, progress).await
+            // Unboxed, the copies of this future overflow the stack of a debug build.
+            Box::pin(self.run_restore(&store, request, progress)).await
         };
         self.run_exclusive("restore", progress, work).await
     }

@@ -13,13 +13,13 @@ use dnc_proto::v1;
 
 use super::blocks::BlockDecoder;
 use super::catalog::{self, CatalogBackup};
-use super::change_log::{ChangeLog, Replay, RestoreTarget};
+use super::change_log::{CatalogOverlay, ChangeLog, Replay, RestoreTarget};
 use super::manifest::{BackupFileKind, MAX_CLOCK_SKEW_MS, Manifest, parse_time_ms};
 use super::store::{BackupStore, FileSource};
 use super::{Error, Progress, choose, verify};
 
 /// The size limit for a backup's catalog JSON.
-const MAX_CATALOG_BYTES: usize = 256 << 20;
+const MAX_CATALOG_BYTES: usize = 4 * dnc_core::catalog::allowance::MAX_CATALOG_BYTES;
 /// The most rollouts (registries that a tenant does not fully enforce yet) that one warning lists by name.
 const MAX_LISTED_ROLLOUTS: usize = 5;
 
@@ -107,12 +107,18 @@ impl RestorePlan {
         verify::run(store, &manifest, progress).await?;
         let log = ChangeLog::new(store, &manifest.cluster_id);
         let mut replay = Replay::scan(log.clone(), &manifest, target, progress).await?;
-        let (revision, mut catalog) = match replay.catalog.take() {
-            Some(copy) => copy,
-            None => (manifest.revision, read_catalog(store, &manifest).await?),
+        let complete = async |mut overlay: CatalogOverlay| {
+            let base = match overlay.take_whole() {
+                Some(copy) => copy,
+                None => (manifest.revision, read_catalog(store, &manifest).await?),
+            };
+            Ok::<_, Error>(overlay.apply_to(base))
         };
-        if let (Some(keys), Some((_, later))) = (&mut catalog.keys, &replay.last_keys) {
-            keys.apply_revocations(later);
+        let (revision, mut catalog) = complete(std::mem::take(&mut replay.catalog)).await?;
+        if let Some(keys) = catalog.keys.as_mut().filter(|_| !replay.last_catalog.is_empty())
+            && let Some(later) = complete(std::mem::take(&mut replay.last_catalog)).await?.1.keys
+        {
+            keys.apply_revocations(&later);
         }
         let backup = manifest.id().ok_or(Error::Unexpected)?;
         let unreplayed_ms = replay.recovered_after_ms.filter(|_| catalog.awaits_replay);

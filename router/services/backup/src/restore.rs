@@ -20,7 +20,7 @@ use std::time::Duration;
 use dnc_clock::{format_rfc3339, now_ms};
 use dnc_cluster::{SharedCluster, can_serve, commit};
 use dnc_core::base::ids::{RequestId, ShardId};
-use dnc_core::base::release::{LEVEL_5, LEVEL_6};
+use dnc_core::base::release::{LEVEL_5, LEVEL_6, LEVEL_7};
 use dnc_core::catalog::access::users::{User, UserEvent};
 use dnc_core::catalog::{Catalog, Change, RestoreDetails, RestoreKind, RestoreRecord};
 use dnc_core::registry::Registry;
@@ -349,20 +349,25 @@ async fn revoke_keys(cluster: &SharedCluster, plan: &RestorePlan) -> Result<(), 
     Ok(())
 }
 
-/// Disables the users that the source has disabled since an earlier run, and optionally adds the missing ones.
+/// Disables the users that the source has disabled or deleted since an earlier run, and optionally adds the missing ones.
 async fn restore_users(cluster: &SharedCluster, plan: &RestorePlan, adds_users: bool) -> Result<(), Error> {
-    for saved in plan.catalog.keys.iter().flat_map(|keys| &keys.users) {
-        let (user, event) = match cluster.snapshot().catalog.keys.users.get(&saved.name) {
-            None if adds_users => (User { version: 1, ..saved.clone() }, UserEvent::Restored),
-            Some(own) if saved.is_disabled() && !own.is_disabled() => (
-                User { version: own.version + 1, ..User::new(own.name.clone(), own.tenant, own.role) },
-                UserEvent::Disabled,
-            ),
-            _ => continue,
-        };
-        commit::propose(cluster, &Change::PutUser { user: user.into(), event }, commit::deadline()).await?;
-    }
-    Ok(())
+    let (Some(saved), snapshot) = (&plan.catalog.keys, cluster.snapshot()) else { return Ok(()) };
+    let (catalog, saved) = (&snapshot.catalog, BTreeMap::from_iter(saved.users.iter().map(|user| (&user.name, user))));
+    let is_source = catalog
+        .restored
+        .as_ref()
+        .is_some_and(|restored| restored.cluster == plan.source && restored.revision <= plan.revision);
+    let has_ended =
+        |own: &&Arc<User>| saved.get(&own.name).map_or(own.is_restored && is_source, |saved| saved.is_disabled());
+    let ended = catalog.keys.users.values().filter(|own| !own.is_disabled()).filter(has_ended);
+    let ended = ended.map(|own| (User { version: own.version + 1, ..own.without_credentials() }, UserEvent::Disabled));
+    let missing = saved.values().filter(|user| adds_users && !catalog.keys.users.contains_key(&user.name));
+    let missing = missing
+        .map(|&user| (User { version: 1, is_restored: catalog.level >= LEVEL_7, ..user.clone() }, UserEvent::Restored));
+    let changes =
+        Vec::from_iter(ended.chain(missing).map(|(user, event)| Change::PutUser { user: user.into(), event }));
+    let propose = |change| async move { commit::propose(cluster, &change, commit::deadline()).await.map(drop) };
+    Ok(futures::stream::iter(changes).map(propose).buffer_unordered(MAX_CONCURRENT_QUERIES).try_collect().await?)
 }
 
 /// Names the source's active keys and users that are missing or differ. A merge only revokes.

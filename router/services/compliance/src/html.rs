@@ -67,3 +67,11 @@ pub fn describe_reason(name: &str) -> &str {
         other => other,
     }
 }
+
+/// A sentence about the company's current FTC subscription; empty if nothing is known of it.
+pub fn ftc_subscription(account_number: &str, last_day: Option<jiff::civil::Date>) -> String {
+    let account = (!account_number.is_empty()).then(|| format!("account number {account_number}"));
+    let end = last_day.map(|day| format!("last day {}", day.strftime("%B %-d, %Y")));
+    let parts = Vec::from_iter(account.into_iter().chain(end));
+    if parts.is_empty() { String::new() } else { format!(" Current FTC subscription: {}.", parts.join(", ")) }
+}

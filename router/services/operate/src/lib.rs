@@ -15,6 +15,7 @@ mod actions;
 mod advice;
 mod alerts;
 mod api;
+mod catalog_size;
 mod clocks;
 mod due_counts;
 mod explain;
@@ -55,7 +56,7 @@ use dnc_retry::Periodic;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-pub use self::alerts::Alerts;
+pub use self::alerts::{AccountMailer, Alerts};
 pub use self::api::OperateApi;
 pub use self::due_counts::{DueCount, DueCounts};
 use self::forecast::{Forecast, NodeChanges, plan_moves};

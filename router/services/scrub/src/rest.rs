@@ -154,7 +154,7 @@ pub async fn scrub(
         dial_prefix: params.dial_prefix,
         apply_do_not_call: params.apply_do_not_call,
     };
-    let chunks = dnc_api::upload::chunks(&headers, body)?;
+    let chunks = dnc_api::upload::chunks(&call, &headers, body)?;
     let upload = Upload::receive(&call, api.results.clone(), header, chunks).await.map_err(parameter_problem)?;
     if dry_run {
         return Ok(Json(upload.preview().await.map_err(parameter_problem)?).into_response());

@@ -20,8 +20,13 @@ pub const MAX_URLS: usize = 8;
 pub struct ServerState {
     /// The subdirectory with the cluster and its keys. A restore starts a new one, so that one write switches to it.
     pub(crate) subdirectory: String,
-    /// The secret of the one-time link; empty once it is used.
+    /// The secret of the one-time link; empty once the setup has ended.
     pub setup_token: String,
+    /// When that link expires; 0 until it is printed.
+    pub(crate) link_expires_ms: u64,
+    /// Whether this process has decided if it prints a link.
+    #[serde(skip)]
+    pub is_link_checked: bool,
     /// Whether the policies of a new server are not set yet.
     pub needs_policies: bool,
     pub is_restoring: bool,
@@ -45,6 +50,13 @@ pub struct ServerState {
     pub(crate) handled_changes: std::collections::BTreeMap<String, [u64; 3]>,
     /// This server's URL, followed by its earlier ones and those of the servers that it replaces.
     pub(crate) urls: Vec<String>,
+}
+
+impl ServerState {
+    /// During a restore, the link shows its progress and cannot create an admin.
+    pub fn is_link_open(&self, now_ms: u64) -> bool {
+        !self.setup_token.is_empty() && !self.is_restoring && now_ms < self.link_expires_ms
+    }
 }
 
 /// Clones share their state.
@@ -81,7 +93,7 @@ impl ServerDir {
         }));
         if is_first_start {
             crate::storage::create_subdirectories(&dir.0.path).await?;
-            let token = dnc_core::hex(&rand::random::<[u8; 24]>());
+            let token = crate::setup_link::new_token();
             dir.update(move |state| (state.setup_token, state.needs_policies) = (token, is_new)).await?;
         }
         Ok(dir)
@@ -89,6 +101,11 @@ impl ServerDir {
 
     pub fn state(&self) -> ServerState {
         self.0.state.borrow().clone()
+    }
+
+    /// The console's address.
+    pub fn url(&self) -> Option<String> {
+        self.state().urls.into_iter().next()
     }
 
     pub async fn set_url(&self, url: String) -> io::Result<()> {
@@ -127,6 +144,11 @@ impl ServerDir {
 
     pub async fn restart_requested(&self) {
         self.0.restart.notified().await;
+    }
+
+    pub(crate) fn mark_link_checked(&self) {
+        let _writer = self.0.writer.lock();
+        self.0.state.send_modify(|state| state.is_link_checked = true);
     }
 
     pub(crate) fn request_restart(&self) {

@@ -52,14 +52,18 @@ pub fn changed_settings(catalog: &Catalog) -> Vec<(u64, String)> {
         NoRegistry(id) | Settings(id, _) | Active(id, _) | EverCovered(id, _) | NotRetired(id) => {
             Some(format!("the list {}", catalog.registries.get(id)?.name))
         }
-        Tenant(DEFAULT_TENANT_ID, _) => Some("the calling policies or company settings".into()),
-        NoTenant(id) | Tenant(id, _) => Some(format!("the policies or settings of {}", catalog.tenants.get(id)?.name)),
+        Tenant(DEFAULT_TENANT_ID, _) | TenantParts(DEFAULT_TENANT_ID, _) => {
+            Some("the calling policies or company settings".into())
+        }
+        NoTenant(id) | Tenant(id, _) | TenantParts(id, _) => {
+            Some(format!("the policies or settings of {}", catalog.tenants.get(id)?.name))
+        }
         NoRule(id) => Some(format!("the new rule {id}")),
         Rule(rule) => Some(format!("the rule {}", rule.id)),
         Law(_) => Some("the law table".into()),
         RestoreUnconfirmed(_) | UnconfirmedShards(_) => None,
     };
-    let steps = catalog.history.steps.values();
+    let steps = catalog.history.steps.by_revision().values();
     let latest = BTreeMap::from_iter(
         steps.flat_map(|step| step.before.iter().filter_map(name).map(|name| (name, step.revision))),
     );

@@ -8,6 +8,7 @@ mod late_changes;
 mod lineage;
 mod recovery;
 mod setup;
+mod setup_link;
 mod storage;
 
 use std::sync::Arc;
@@ -55,7 +56,7 @@ impl Service for StandaloneApi {
                 api.initialize(&dir, &cluster).await;
                 api.watch_late_changes(&dir, &cluster).await;
             };
-            tokio::join!(set_up, api.contact_peers(&dir, &cluster));
+            tokio::join!(set_up, api.watch_setup_link(&dir, &cluster), api.contact_peers(&dir, &cluster));
         };
         vec![Box::pin(async move { _ = stop.run_until_cancelled(work).await })]
     }
@@ -112,6 +113,8 @@ impl StandaloneApi {
         let fingerprint = file.fingerprint();
         dir.update(|state| state.saved_recovery_file = fingerprint).await.map_err(disk_error)?;
         tracing::warn!(by = %call.principal()?, "the recovery file was downloaded");
+        let outcome = dnc_proof::facts::RecordOutcome::new("recovery_file_downloaded");
+        call.pipeline.audit().record_action(None, &dnc_cluster::actor::current(), None, &outcome);
         Ok(v1::RecoveryDownload { content: file.to_json() })
     }
 }

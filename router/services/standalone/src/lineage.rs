@@ -67,7 +67,7 @@ impl Lineage {
             cluster: catalog.bootstrap.as_ref()?.cluster,
             replaced: catalog.replaced_clusters().chain(catalog.watched_predecessors()).collect(),
             is_fenced: catalog.fence().is_some(),
-            settings_revision: catalog.history.steps.values().last().map_or(0, |step| step.revision),
+            settings_revision: catalog.history.steps.by_revision().last().map_or(0, |step| step.revision),
             ..Self::default()
         })
     }

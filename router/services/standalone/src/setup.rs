@@ -12,7 +12,7 @@ use dnc_backup::Progress;
 use dnc_cluster::{SharedCluster, actor, commit};
 use dnc_core::base::failure::FailureKind;
 use dnc_core::base::release::LEVEL_6;
-use dnc_core::catalog::access::{Principal, Role, constant_time_eq};
+use dnc_core::catalog::access::{Principal, constant_time_eq};
 use dnc_core::catalog::tenant::DEFAULT_TENANT_ID;
 use dnc_core::catalog::{Change, Fence};
 use dnc_diagnostic::reason;
@@ -25,6 +25,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::recovery::RecoveryFile;
+use crate::setup_link::{LIFETIME_MS, has_admin};
 use crate::{ServerDir, StandaloneApi, disk_error, lineage, storage, unusable};
 
 const RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -74,25 +75,26 @@ async fn set_up(
     call: Call,
     Body(step): Body<SetupStep>,
 ) -> std::result::Result<Json<SetupStatus>, Problem> {
-    api.apply(&call.cluster, step).await.map(Json).map_err(|error| body_problem(error, &[]))
-}
-
-fn has_admin(cluster: &SharedCluster) -> bool {
-    let users = &cluster.snapshot().catalog.keys.users;
-    users.values().any(|user| user.role == Role::Admin && user.tenant.is_none() && user.password.is_some())
+    api.apply(&call, step).await.map(Json).map_err(|error| body_problem(error, &[]))
 }
 
 impl StandaloneApi {
-    async fn apply(&self, cluster: &SharedCluster, step: SetupStep) -> Result<SetupStatus> {
+    async fn apply(&self, call: &Call, step: SetupStep) -> Result<SetupStatus> {
+        let cluster = &call.cluster;
         let (dir, is_change) = (self.dir()?, step.name.is_some() || step.recovery_file.is_some());
         let _exclusive = dir.lock_setup().await;
         let (state, status) = (dir.state(), |state| Ok(SetupStatus { state, problem: String::new() }));
-        let is_done = state.setup_token.is_empty() || (has_admin(cluster) && !state.is_restoring);
+        let is_done = state.setup_token.is_empty() || (has_admin(&cluster.snapshot().catalog) && !state.is_restoring);
         if is_done && !is_change {
             return status("done");
         }
         if is_done || !constant_time_eq(state.setup_token.as_bytes(), step.token.as_bytes()) {
             let message = "this setup link is wrong, or was already used";
+            return Err(Error::of(FailureKind::Unauthenticated, reason!("invalid_link").message(message)));
+        }
+        if !state.is_restoring && !state.is_link_open(dnc_clock::now_ms()) {
+            let message = "this setup link has expired; restart an empty server to get a new one, or create the first admin \
+                with admin.key: dnc user invite NAME --role admin --cluster-wide";
             return Err(Error::of(FailureKind::Unauthenticated, reason!("invalid_link").message(message)));
         }
         match (step.recovery_file, step.name) {
@@ -105,7 +107,9 @@ impl StandaloneApi {
             }
             _ if state.is_restoring => Ok(SetupStatus { state: "restoring", problem: state.problem }),
             (None, Some(name)) => {
-                self.users.create_admin(&name, &step.password.unwrap_or_default()).await?;
+                let browser =
+                    dnc_tenants::users::Browser { address: call.ticket.client().address, devices: Vec::new() };
+                self.users.create_admin(&name, &step.password.unwrap_or_default(), &browser).await?;
                 dir.update(|state| state.setup_token.clear()).await.map_err(disk_error)?;
                 status("done")
             }
@@ -113,13 +117,17 @@ impl StandaloneApi {
         }
     }
 
-    /// A restore starts another cluster, in which this one's opt-outs would be missing.
-    async fn require_empty(&self, cluster: &SharedCluster) -> Result<()> {
+    pub(crate) async fn is_empty(&self, cluster: &SharedCluster) -> Result<bool> {
         let opt_outs =
             self.suppressions.search(DEFAULT_TENANT_ID, &SearchRequest { limit: 1, ..Default::default() }).await?;
         let catalog = &cluster.snapshot().catalog;
         let has_lists = catalog.registries.values().any(|registry| !registry.versions.is_empty());
-        if opt_outs.suppressions.is_empty() && !has_lists && catalog.rules.is_empty() && catalog.tenants.len() == 1 {
+        Ok(opt_outs.suppressions.is_empty() && !has_lists && catalog.rules.is_empty() && catalog.tenants.len() == 1)
+    }
+
+    /// A restore starts another cluster, in which this one's opt-outs would be missing.
+    async fn require_empty(&self, cluster: &SharedCluster) -> Result<()> {
+        if self.is_empty(cluster).await? {
             return Ok(());
         }
         let message = "this server already has data; restore on a server with an empty data directory";
@@ -231,12 +239,15 @@ impl StandaloneApi {
             };
             dnc_tenants::Tenants::new(cluster.clone()).patch_policies(DEFAULT_TENANT_ID, &patch).await?;
         }
-        let has_admin = has_admin(cluster);
+        let has_admin = has_admin(&cluster.snapshot().catalog);
         let finish = move |state: &mut crate::ServerState| {
             if state.subdirectory == subdirectory {
                 (state.is_restoring, state.needs_policies, state.problem) = (false, false, String::new());
                 state.needs_new_log = false;
                 state.setup_token.retain(|_| !has_admin);
+                if is_restore {
+                    state.link_expires_ms = dnc_clock::now_ms() + LIFETIME_MS;
+                }
             }
         };
         dir.update(finish).await.map_err(disk_error)

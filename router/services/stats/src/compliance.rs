@@ -63,6 +63,8 @@ impl Reports {
                 .collect(),
             audit: None,
             company_name: String::new(),
+            ftc_account_number: String::new(),
+            ftc_expires_on: String::new(),
         })
     }
 }

@@ -15,6 +15,7 @@ mod period;
 mod stats;
 #[cfg(test)]
 mod tests;
+mod usage;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -120,8 +120,14 @@ impl ApiKeys {
             expires_ms,
             revoked_ms: None,
             numbers_per_s,
+            created_by: self.creator(principal),
         })?;
         self.store(generated, Change::CreateKey).await
+    }
+
+    fn creator(&self, principal: &Principal) -> String {
+        let is_stored = self.cluster.snapshot().catalog.level >= dnc_core::base::release::LEVEL_7;
+        if is_stored { principal.name.clone() } else { String::new() }
     }
 
     /// Creates a successor for a key. The old key stays valid for the overlap period.
@@ -142,8 +148,14 @@ impl ApiKeys {
             }
             (false, seconds) => (seconds > 0).then(|| add_seconds(created_ms, seconds)),
         };
-        let generated =
-            self.generate_key(|id, digest| KeyRecord { id, digest, created_ms, expires_ms, ..(*old).clone() })?;
+        let generated = self.generate_key(|id, digest| KeyRecord {
+            id,
+            digest,
+            created_ms,
+            expires_ms,
+            created_by: self.creator(principal),
+            ..(*old).clone()
+        })?;
         let mut created = self
             .store(generated, |successor| Change::RotateKey { key: old.id, expires_ms: overlap_end_ms, successor })
             .await?;

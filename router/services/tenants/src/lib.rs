@@ -9,7 +9,9 @@
 //! subscriptions (`holds` in the API) and required coverage. `keep_held` adds to the current subscriptions, and `drops`
 //! removes some.
 
+mod all_tenants;
 mod api;
+mod defaults;
 pub mod keys;
 mod law;
 mod patch;
@@ -24,9 +26,9 @@ use dnc_cluster::SharedCluster;
 use dnc_cluster::commit::{self, ChangeError, MAX_CONFLICT_RETRIES};
 use dnc_core::base::failure::{Failure, InvalidField};
 use dnc_core::base::ids::TenantId;
-use dnc_core::base::release::LEVEL_5;
+use dnc_core::base::release::{LEVEL_5, LEVEL_7};
 use dnc_core::catalog::access::{Access, AccessDeniedError, Principal};
-use dnc_core::catalog::tenant::{DEFAULT_TENANT_ID, ListTerms, SettingsPatch, Tenant};
+use dnc_core::catalog::tenant::{DEFAULT_TENANT_ID, ListTerms, PolicyModes, SettingsPatch, Tenant, TenantOptions};
 use dnc_core::catalog::{Catalog, CatalogRejection, Change, Decision};
 use dnc_core::registry::check_name;
 use dnc_meta_client::CatalogSnapshot;
@@ -39,6 +41,9 @@ pub use self::api::TenantsApi;
 #[derive(Clone)]
 pub struct Tenants {
     cluster: SharedCluster,
+    is_server: bool,
+    /// Unset while a change is made to many tenants, which are confirmed together.
+    confirms: bool,
 }
 
 /// A tenant as of one snapshot of the catalog (the cluster metadata).
@@ -116,7 +121,12 @@ impl TenantSnapshot {
 
 impl Tenants {
     pub fn new(cluster: SharedCluster) -> Self {
-        Self { cluster }
+        Self { cluster, is_server: false, confirms: true }
+    }
+
+    /// In `dnc server`, new tenants start with the policy modes of the first one.
+    pub fn in_server(self, is_server: bool) -> Self {
+        Self { is_server, ..self }
     }
 
     /// Returns the current catalog snapshot, which contains all tenants.
@@ -157,10 +167,24 @@ impl Tenants {
         if terms.is_looser_than(&ListTerms::default()) {
             principal.check(Access::LOOSEN).map_err(Error::LooseningDenied)?;
         }
-        let change = Change::CreateTenant { name: request.name, terms };
+        let (name, modes) = (request.name, snapshot.catalog.tenants.default_modes(self.is_server));
+        let sets_modes = modes != PolicyModes::default() && snapshot.catalog.tenant_named(&name).is_none();
+        let is_atomic = sets_modes && self.cluster.wait_for_level(LEVEL_7).await;
+        let change = if is_atomic {
+            Change::CreateTenantWithModes { name, terms, modes }
+        } else {
+            Change::CreateTenant { name, terms }
+        };
         let (Decision::Tenant { id, .. }, snapshot) = commit::propose(&self.cluster, &change, deadline).await? else {
             return Err(ChangeError::Unexpected.into());
         };
+        if sets_modes && !is_atomic {
+            let set_modes = |options: &mut TenantOptions| {
+                modes.apply_to(&mut options.policies);
+                Ok(())
+            };
+            return self.edit_options(id, set_modes).await;
+        }
         let tenant = TenantSnapshot { snapshot, id };
         // A new tenant needs no confirmation, because no router serves checks for a tenant that it does not know. An
         // existing one may have a recent change that is not confirmed yet.
@@ -210,6 +234,8 @@ impl Tenants {
             if request.accept_attempt_gap {
                 options.policies.attempts.accepted_gap = catalog.attempt_gap();
             }
+            let has_mode = [&request.hours, &request.state_rules].iter().any(|mode| !mode.is_empty());
+            options.has_chosen_modes |= has_mode && current.id != DEFAULT_TENANT_ID && catalog.level >= LEVEL_7;
             let needed = options.policies_level();
             if catalog.level < needed {
                 return Err(CatalogRejection::LevelTooLow { current: catalog.level, needed }.into());
@@ -219,6 +245,32 @@ impl Tenants {
         let TenantSnapshot { snapshot, .. } =
             self.commit_patch(if request.global { DEFAULT_TENANT_ID } else { id }, true, build_patch).await?;
         Ok(TenantSnapshot { snapshot, id })
+    }
+
+    /// Suspends a tenant, revokes its keys, and deletes its users and webhooks.
+    pub async fn close(&self, name: &str) -> Result<TenantSnapshot, Error> {
+        let id = self.get_by_name(name).await?.id;
+        if id == DEFAULT_TENANT_ID {
+            return Err(InvalidField::new("name", "the tenant `default` cannot be closed; suspend it instead").into());
+        }
+        let change = Change::CloseTenant { tenant: id, now_ms: dnc_clock::now_ms() };
+        let (_, snapshot) = commit::propose_and_confirm(&self.cluster, &change, commit::deadline()).await?;
+        info!(tenant = %id, "tenant closed");
+        Ok(TenantSnapshot { snapshot, id })
+    }
+
+    /// The caller must have checked the permission and the feature level.
+    async fn edit_options(
+        &self,
+        id: TenantId,
+        edit: impl Fn(&mut TenantOptions) -> Result<(), Error>,
+    ) -> Result<TenantSnapshot, Error> {
+        let build_patch = |_: &Catalog, current: &Tenant| {
+            let mut options = current.options.clone();
+            edit(&mut options)?;
+            Ok(SettingsPatch { options: Some(options), ..SettingsPatch::new(id, Some(current.edition)) })
+        };
+        self.commit_patch(id, true, build_patch).await
     }
 
     /// Commits the patch that `build_patch` derives from the current settings. After a concurrent change, it retries
@@ -248,7 +300,7 @@ impl Tenants {
                 None if self.cluster.wait_for_level(LEVEL_5).await => continue,
                 None => return Err(Error::NotUpgraded),
             };
-            match commit::propose_and_confirm(&self.cluster, &change, deadline).await {
+            match commit::propose(&self.cluster, &change, deadline).await {
                 Err(ChangeError::Rejected(CatalogRejection::ConcurrentChange))
                     if may_retry && retries < MAX_CONFLICT_RETRIES =>
                 {
@@ -256,6 +308,9 @@ impl Tenants {
                 }
                 result => {
                     let (_, snapshot) = result?;
+                    if self.confirms {
+                        commit::confirm(&self.cluster, &snapshot, deadline).await?;
+                    }
                     info!(tenant = %id, "tenant changed");
                     return Ok(TenantSnapshot { snapshot, id });
                 }

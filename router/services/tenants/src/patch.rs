@@ -22,6 +22,9 @@ use super::{Error, terms};
 /// The maximum audit retention: 100 years.
 const MAX_RETENTION_DAYS: u32 = 36_500;
 const MAX_SOURCE_AGE_DAYS: u32 = 366;
+const MAX_ACCOUNT_BYTES: usize = 64;
+/// An FTC subscription lasts a year, and can be renewed before it ends.
+const MAX_SUBSCRIPTION_MONTHS: i64 = 14;
 
 /// Fails unless `principal` may change every setting in the request. [`build`] checks the permissions that depend on
 /// the current values.
@@ -61,7 +64,8 @@ pub fn build(
     terms::unsubscribe(&mut new_terms.subscriptions, catalog, &request.drops)?;
     patch.options = Some(patched_options(catalog, tenant, &new_terms, request, today)?)
         .filter(|options| *options != tenant.options);
-    if catalog.level < LEVEL_7 && request.time_zone.as_ref().is_some_and(|name| !name.is_empty()) {
+    let newest = [&request.time_zone, &request.ftc_account_number, &request.ftc_expires_on];
+    if catalog.level < LEVEL_7 && newest.into_iter().flatten().any(|text| !text.is_empty()) {
         return Err(CatalogRejection::LevelTooLow { current: catalog.level, needed: LEVEL_7 }.into());
     }
     patch.audit = request.audit.as_ref().map(|audit| patched_audit_policy(tenant.audit.clone(), audit)).transpose()?;
@@ -107,6 +111,8 @@ fn changes_options(request: &TenantSettingsPatch) -> bool {
         || request.opt_outs_across_campaigns.is_some()
         || request.company_name.is_some()
         || request.time_zone.is_some()
+        || request.ftc_account_number.is_some()
+        || request.ftc_expires_on.is_some()
         || !request.exemption_max_age_days.is_empty()
 }
 
@@ -156,6 +162,13 @@ fn patched_options(
             .or_else(|| name.is_empty().then(String::new))
             .ok_or_else(|| InvalidField::new("time_zone", "must be a time zone such as America/Chicago"))?;
     }
+    if let Some(number) = &request.ftc_account_number {
+        InvalidField::check_len("ftc_account_number", number, MAX_ACCOUNT_BYTES)?;
+        number.trim().clone_into(&mut options.ftc_subscription.account_number);
+    }
+    if let Some(date) = &request.ftc_expires_on {
+        options.ftc_subscription.expires_on = (!date.is_empty()).then(|| parse_last_day(date, today)).transpose()?;
+    }
     if let Some(reason) = &request.suspended {
         InvalidField::check_len("suspended", reason, MAX_ID_BYTES)?;
         options.suspended = Some(reason.clone()).filter(|reason| !reason.is_empty());
@@ -168,6 +181,17 @@ fn patched_options(
     }
     options.require_tenant = request.require_tenant.unwrap_or(options.require_tenant);
     Ok(options)
+}
+
+fn parse_last_day(text: &str, today: Date) -> Result<Date, InvalidField> {
+    let latest = today.saturating_add(jiff::Span::new().months(MAX_SUBSCRIPTION_MONTHS));
+    let date = text.parse().ok().filter(|date| *date <= latest);
+    date.ok_or_else(|| {
+        InvalidField::new(
+            "ftc_expires_on",
+            format!("must be a date as YYYY-MM-DD, no later than {latest}: a subscription lasts a year"),
+        )
+    })
 }
 
 fn declinable_registry<'a>(

@@ -36,7 +36,7 @@ async fn send(fake: &FakeCluster, request: Request<Body>) -> Response<Body> {
 }
 
 async fn body(response: Response<Body>) -> Value {
-    let bytes = to_bytes(response.into_body(), 1 << 20).await.expect("a body");
+    let bytes = to_bytes(response.into_body(), 4 << 20).await.expect("a body");
     serde_json::from_slice(&bytes).expect("JSON")
 }
 

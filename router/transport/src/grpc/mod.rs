@@ -107,6 +107,7 @@ impl Services {
             api: if is_stream { Api::Stream } else { Api::Grpc },
             endpoint,
             peer: &self.peer,
+            forwarded_for: crate::forwarded_for(headers),
             credential: header_bytes(header::AUTHORIZATION.as_str()).map(bearer_credential),
             tenant: header_bytes(TENANT_KEY),
             request_id,

@@ -59,6 +59,7 @@ impl ShortcutHandler {
             api: Api::Grpc,
             endpoint: ENDPOINTS[method as usize],
             peer: &self.peer,
+            forwarded_for: None,
             credential: metadata.authorization.as_deref().map(bearer_credential),
             tenant: metadata.tenant.as_deref(),
             request_id: &request_id,

@@ -68,7 +68,10 @@ pub fn is_forbidden(request: &Request, settings: &Settings) -> bool {
 }
 
 /// Adds the headers that tell browsers and proxies how to treat a response.
-pub fn add_headers(headers: &mut HeaderMap) {
+pub fn add_headers(headers: &mut HeaderMap, settings: &Settings) {
+    if settings.sends_hsts {
+        headers.insert(header::STRICT_TRANSPORT_SECURITY, HeaderValue::from_static("max-age=31536000"));
+    }
     for (name, value) in SECURITY_HEADERS {
         headers.entry(name).or_insert(value);
     }

@@ -65,6 +65,7 @@ pub async fn serve<F: Future<Output = Response>>(
             api: Api::Rest,
             endpoint,
             peer,
+            forwarded_for: crate::forwarded_for(request.headers()),
             credential: header_bytes(&request, const { HeaderName::from_static(API_KEY) })
                 .or_else(|| header_bytes(&request, header::AUTHORIZATION).map(bearer_credential)),
             tenant: header_bytes(&request, const { HeaderName::from_static(TENANT_KEY) }),
@@ -93,7 +94,7 @@ pub async fn serve<F: Future<Output = Response>>(
     if status.is_client_error() || status.is_server_error() {
         telemetry::count_error(Api::Rest, status.canonical_reason().unwrap_or("other"));
     }
-    browser::add_headers(response.headers_mut());
+    browser::add_headers(response.headers_mut(), &state.settings);
     if let Ok(request_id) = HeaderValue::try_from(request_id) {
         response.headers_mut().insert(const { HeaderName::from_static(REQUEST_ID_KEY) }, request_id);
     }

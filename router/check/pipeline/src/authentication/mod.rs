@@ -13,6 +13,7 @@ mod permission;
 mod session;
 mod warnings;
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,6 +23,7 @@ use dnc_cluster::shares::Account;
 use dnc_core::base::failure::{Failure, FailureKind};
 use dnc_core::catalog::access::users::SESSION_PREFIX;
 use dnc_core::catalog::access::{AccessDeniedError, ApiKey, ParseApiKeyError, Principal, constant_time_eq};
+use dnc_core::catalog::audit::{ActorClient, ActorKind};
 use dnc_core::number::privacy::masked_account;
 use dnc_meta_client::CatalogSnapshot;
 use http::HeaderValue;
@@ -35,7 +37,7 @@ pub use self::permission::required_access;
 pub use self::session::Session;
 use self::session::{SessionData, TenantChoice, Validity};
 use self::warnings::AuthWarnings;
-use crate::{AuthSettings, RequestHead, telemetry};
+use crate::{AuthSettings, RequestHead, SecurityEvent, SecurityLog, client_address, telemetry};
 
 /// The retry delay for a client whose key or tenant a restore may still bring.
 pub(crate) const RESTORE_RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -63,6 +65,8 @@ pub struct Authentication {
     cluster: SharedCluster,
     limits: RateLimiters,
     warnings: AuthWarnings,
+    trusted_proxies: Vec<ipnet::IpNet>,
+    pub(crate) security_log: SecurityLog,
 }
 
 /// Why a request failed authentication, authorization or rate limiting.
@@ -165,8 +169,8 @@ fn resembles_key(credential: &[u8]) -> bool {
 
 impl Authentication {
     /// Creates an authenticator that accepts the catalog's API keys, and the admin key and JWTs of `settings`.
-    pub fn new(settings: AuthSettings, cluster: SharedCluster) -> Self {
-        let AuthSettings { mode, admin_key, tokens, tenant_limits } = settings;
+    pub fn new(settings: AuthSettings, cluster: SharedCluster, security_log: SecurityLog) -> Self {
+        let AuthSettings { mode, admin_key, tokens, tenant_limits, trusted_proxies } = settings;
         Self {
             mode,
             admin_key,
@@ -174,7 +178,32 @@ impl Authentication {
             cluster,
             limits: RateLimiters::new(tenant_limits),
             warnings: AuthWarnings::default(),
+            trusted_proxies,
+            security_log,
         }
+    }
+
+    pub(crate) fn client_address(&self, head: &RequestHead<'_>) -> Option<IpAddr> {
+        Some(client_address::resolve(head.peer.address()?.ip(), head.forwarded_for, &self.trusted_proxies))
+    }
+
+    /// An expired credential and a rate limit are routine, so they are not recorded.
+    #[cold]
+    fn record_rejection(&self, head: &RequestHead<'_>, error: AuthError) {
+        let (event, session) = match error {
+            AuthError::UnknownKey | AuthError::InvalidToken(_) => (SecurityEvent::AuthenticationFailed, None),
+            AuthError::Denied(_) | AuthError::OtherTenant => {
+                (SecurityEvent::RequestDenied, self.session_for(head.peer, head.credential, head.tenant).ok())
+            }
+            _ => return,
+        };
+        let (tenant, name) =
+            session.as_ref().map_or((None, ""), |session| (session.data.principal.tenant, session.name()));
+        let kind = session.as_ref().map_or(ActorKind::Anonymous, Session::kind);
+        let client = ActorClient { kind, address: self.client_address(head) };
+        self.security_log.record((tenant, event), (name, client), |outcome| {
+            outcome.with("operation", head.endpoint.map_or("", |endpoint| endpoint.path)).with("reason", error)
+        });
     }
 
     /// Validates a request's credential, permission, tenant and rate. Returns `None` if the request is served without a
@@ -200,6 +229,7 @@ impl Authentication {
                 let is_enforced = self.mode == AuthMode::Required;
                 telemetry::count_unauthorized(error.metric_label(), is_enforced);
                 if is_enforced {
+                    self.record_rejection(head, error);
                     return Err(error);
                 }
                 self.warnings.warn(&self.cluster.snapshot(), tenant, peer.address(), error);
@@ -231,7 +261,7 @@ impl Authentication {
     }
 
     /// Returns the session for a credential. Reuses the connection's previous session, unless the keys have changed
-    /// since.
+    /// since. A user's sign-in can end without that.
     fn session_for(
         &self,
         peer: &PeerState,
@@ -243,6 +273,7 @@ impl Authentication {
         let mut last = peer.last_session.lock();
         if let Some((last_credential, session)) = &*last
             && session.data.keys_revision == snapshot.catalog.keys.revision
+            && session.data.validity.sign_in.is_none()
             && constant_time_eq(last_credential, credential)
             && session.check_expiry().is_ok()
             && session
@@ -296,7 +327,8 @@ impl Authentication {
     fn verify_sign_in(&self, snapshot: &CatalogSnapshot, token: &str) -> Result<Session, AuthError> {
         snapshot.catalog.hmac_key().ok_or(AuthError::NotReady)?;
         let user = snapshot.catalog.keys.user_named_in(token).ok_or(AuthError::Expired)?;
-        let record = user.session(token, now_ms()).ok_or(AuthError::Expired)?;
+        let record = snapshot.catalog.sessions(user).iter().find(|session| session.accepts(token, now_ms()));
+        let record = *record.ok_or(AuthError::Expired)?;
         let validity = Validity { expires_ms: Some(record.expires_ms), sign_in: Some(record), ..Validity::default() };
         Ok(self.new_session(snapshot, user.principal(), validity, None, Some(user.name.clone())))
     }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use dnc_clock::now_ms;
 use dnc_cluster::SharedCluster;
 use dnc_core::catalog::access::{Principal, RateLimiter};
+use dnc_core::catalog::audit::ActorKind;
 use dnc_core::catalog::tenant::DEFAULT_TENANT_ID;
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::CallScope;
@@ -85,6 +86,15 @@ impl Session {
         &self.data.name
     }
 
+    pub(crate) fn kind(&self) -> ActorKind {
+        match (self.data.principal.key, &self.data.validity) {
+            (Some(_), _) => ActorKind::ApiKey,
+            (_, Validity { sign_in: Some(_), .. }) => ActorKind::User,
+            (_, Validity { signed_by: Some(_), .. }) => ActorKind::Token,
+            _ => ActorKind::AdminKey,
+        }
+    }
+
     /// The name of the user who signed in. Their changes are recorded under it.
     pub fn user(&self) -> Option<&str> {
         self.data.user.as_deref()
@@ -159,7 +169,12 @@ impl Session {
     fn sign_in_expiry_ms(&self) -> Option<u64> {
         let (record, snapshot) = (self.data.validity.sign_in?, self.data.cluster.snapshot());
         let user = snapshot.catalog.keys.users.get(&self.data.principal.name)?;
-        user.sessions.iter().find(|session| session.has_same_token(&record)).map(|session| session.expires_ms)
+        snapshot
+            .catalog
+            .sessions(user)
+            .iter()
+            .find(|session| session.has_same_token(&record))
+            .map(|session| session.expires_ms)
     }
 
     /// Like [`Session::recheck`], for requests that make changes or do no shard lookup. First runs a dummy check, so

@@ -1,6 +1,9 @@
 //! Gossip of the catalog (cluster metadata). Checks reveal whether the router or a node has an outdated catalog, and
 //! that side then gets the newer one from the other. This works even without the meta group, the Raft group that stores
 //! the catalog.
+//!
+//! A large catalog takes longer to send than a check can wait. So it is sent in the background, and only if the meta
+//! group has not brought the change in the meantime.
 
 use std::time::Duration;
 
@@ -20,6 +23,10 @@ use super::{ShardClient, nodes};
 use dnc_core::catalog::open_catalog;
 
 const RPC_TIMEOUT: Duration = Duration::from_millis(300);
+/// A catalog with more tenants, keys, users and rules than this is large.
+const MAX_SMALL_ENTRIES: usize = 500;
+const LARGE_RPC_TIMEOUT: Duration = Duration::from_secs(20);
+const LARGE_TRANSFER_DELAY: Duration = Duration::from_secs(1);
 /// The delay between rounds of pulling from all nodes.
 const PULL_INTERVAL: Duration = Duration::from_millis(20);
 /// The most nodes that one check pulls from concurrently.
@@ -36,11 +43,34 @@ impl ShardClient {
     /// meta group (through the cache), whichever is faster. `first` is the node that reported the revision.
     pub async fn catch_up(&self, revision: u64, first: Option<NodeId>, deadline: Instant) {
         let remaining = deadline.saturating_duration_since(Instant::now());
+        if is_large(&self.snapshot().catalog) {
+            self.pull_later(revision, first);
+            return drop(self.cache().wait_for(remaining, |catalog| catalog.revision >= revision).await);
+        }
         tokio::select! {
             biased;
             _ = self.cache().wait_for(remaining, |catalog| catalog.revision >= revision) => {}
             () = self.pull_loop(first) => {}
         }
+    }
+
+    /// Pulls from one node at a time, unless `revision` arrives first or another pull is in progress.
+    fn pull_later(&self, revision: u64, first: Option<NodeId>) {
+        let Ok(permits) = self.inner.pull_permits.clone().try_acquire_many_owned(MAX_PULLING_CHECKS as u32) else {
+            return;
+        };
+        let client = self.clone();
+        tokio::spawn(async move {
+            let _permits = permits;
+            _ = client.cache().wait_for(LARGE_TRANSFER_DELAY, |catalog| catalog.revision >= revision).await;
+            for node in client.inner.nodes.preferred_order(&client.snapshot().catalog, first) {
+                let snapshot = client.snapshot();
+                if snapshot.catalog.revision >= revision {
+                    break;
+                }
+                client.pull(node, &snapshot).await;
+            }
+        });
     }
 
     /// Polls the nodes for a newer catalog until the future is dropped.
@@ -64,9 +94,10 @@ impl ShardClient {
             return;
         };
         let message = wire::GetCatalogRequest { newer_than: snapshot.catalog.revision };
-        let request = nodes::request(&snapshot.catalog, node, message, RPC_TIMEOUT);
-        if let Ok(Ok(copy)) = timeout(RPC_TIMEOUT, client.get_catalog(request)).await {
-            install_catalog(self.cache(), copy.into_inner());
+        let limit = rpc_timeout(&snapshot.catalog);
+        let request = nodes::request(&snapshot.catalog, node, message, limit);
+        if let Ok(Ok(copy)) = timeout(limit, client.get_catalog(request)).await {
+            sized(&snapshot.catalog, || install_catalog(self.cache(), copy.into_inner()));
         }
     }
 
@@ -78,11 +109,23 @@ impl ShardClient {
         let Some(guard) = self.inner.nodes.try_start_push(node) else {
             return;
         };
-        let message = wire::CatalogCopy { revision: snapshot.catalog.revision, catalog: self.encode_catalog(snapshot) };
-        let request = nodes::request(&snapshot.catalog, node, message, RPC_TIMEOUT);
+        let (router, needed_revision) = (self.clone(), snapshot.catalog.revision);
         tokio::spawn(async move {
             let _guard = guard;
-            match timeout(RPC_TIMEOUT, client.offer_catalog(request)).await {
+            let snapshot = router.snapshot();
+            if is_large(&snapshot.catalog) {
+                sleep(LARGE_TRANSFER_DELAY).await;
+                let probe = wire::GetCatalogRequest { newer_than: u64::MAX };
+                let probe = client.get_catalog(nodes::request(&snapshot.catalog, node, probe, RPC_TIMEOUT));
+                if !matches!(timeout(RPC_TIMEOUT, probe).await, Ok(Ok(copy)) if copy.get_ref().revision < needed_revision)
+                {
+                    return;
+                }
+            }
+            let (catalog, limit) =
+                (sized(&snapshot.catalog, || router.encode_catalog(&snapshot)), rpc_timeout(&snapshot.catalog));
+            let message = wire::CatalogCopy { revision: snapshot.catalog.revision, catalog };
+            match timeout(limit, client.offer_catalog(nodes::request(&snapshot.catalog, node, message, limit))).await {
                 Ok(Ok(_)) => {}
                 Ok(Err(error)) => tracing::debug!(node, %error, "failed to send the catalog to node"),
                 Err(_) => tracing::debug!(node, "timed out sending the catalog to node"),
@@ -98,11 +141,24 @@ impl ShardClient {
             return encoded.1.clone();
         }
         let bytes = codec::encode(&snapshot.catalog);
-        if encoded.0 < revision {
+        if encoded.0 < revision && !is_large(&snapshot.catalog) {
             *encoded = (revision, bytes.clone());
         }
         bytes
     }
+}
+
+fn is_large(catalog: &Catalog) -> bool {
+    catalog.entry_count() > MAX_SMALL_ENTRIES
+}
+
+fn rpc_timeout(catalog: &Catalog) -> Duration {
+    if is_large(catalog) { LARGE_RPC_TIMEOUT } else { RPC_TIMEOUT }
+}
+
+/// Encodes or decodes a catalog, off the serving threads if it is large.
+fn sized<T>(catalog: &Catalog, work: impl FnOnce() -> T) -> T {
+    if is_large(catalog) { dnc_meta_client::run_blocking(work) } else { work() }
 }
 
 /// Polls seed nodes until the router has a catalog, so that it can start while the meta group is down. Accepts only the
@@ -147,8 +203,12 @@ pub async fn load_from_seeds(meta: MetaClient, cache: CatalogCache, seeds: Vec<S
 /// Fetches the catalog of the node at `address`, if it has one.
 async fn fetch_catalog(tls: &Tls, address: &str) -> Option<(String, Catalog)> {
     let channel = nodes::connect(tls, address).inspect_err(|_| tracing::warn!(address, "invalid node address")).ok()?;
-    let request = tonic::Request::new(wire::GetCatalogRequest { newer_than: 0 });
-    let copy = timeout(RPC_TIMEOUT, nodes::client(channel).get_catalog(request)).await.ok()?.ok()?.into_inner();
+    let (mut client, mut copy) = (nodes::client(channel), wire::CatalogCopy::default());
+    // The catalog may be large, so first find out quickly whether the node responds.
+    for (newer_than, limit) in [(u64::MAX, RPC_TIMEOUT), (0, LARGE_RPC_TIMEOUT)] {
+        copy =
+            timeout(limit, client.get_catalog(wire::GetCatalogRequest { newer_than })).await.ok()?.ok()?.into_inner();
+    }
     Some((address.to_owned(), open_catalog(&copy.catalog).ok()?))
 }
 

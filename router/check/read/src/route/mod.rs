@@ -73,7 +73,7 @@ struct Inner {
     now: fn() -> Option<CheckTime>,
     policy: ReadPolicy,
     /// Limits the checks that fetch a newer catalog from nodes concurrently. The others wait for their result.
-    pull_permits: Semaphore,
+    pull_permits: Arc<Semaphore>,
     /// The revision and bytes of the newest catalog that was encoded.
     encoded_catalog: Mutex<(u64, Vec<u8>)>,
     /// The cache for the most recently used view.
@@ -111,7 +111,7 @@ impl ShardClient {
                 nodes: Nodes::new(env.dial),
                 now: env.now,
                 policy,
-                pull_permits: Semaphore::new(gossip::MAX_PULLING_CHECKS),
+                pull_permits: Semaphore::new(gossip::MAX_PULLING_CHECKS).into(),
                 encoded_catalog: Mutex::default(),
                 evaluation_cache: ArcSwapOption::empty(),
             }),

@@ -29,6 +29,7 @@ import { ftcConnection, ftcSteps } from './ftc.js';
 import load from './load.js';
 import rollouts from './rollouts.js';
 import { sellerOf } from './states.js';
+import { ftcSubscription } from './subscription.js';
 import versions from './versions.js';
 
 /** @typedef {ListName & { numbers: number, used?: Api.ListCoverage }} Row */
@@ -46,6 +47,7 @@ async function fetchRows(signal) {
 /** @param {Page} page */
 export default function lists(page) {
   const mayLoad = may('dnc:write', 'cluster-wide');
+  const subscription = ftcSubscription(page);
   let wanted = takeHandover();
   /** The selected list, whose tasks end when another is selected. */
   let selected = {
@@ -155,6 +157,7 @@ export default function lists(page) {
       `Coverage of the ${listName(list)}`,
       list.used ? coverage(list.used) : hint('Choose a tenant that uses this list.'),
     ),
+    list.type === 'federal' && list.jurisdiction === 'US' && list.used ? subscription() : '',
     selected.history(),
   ];
 

@@ -7,7 +7,7 @@ use dnc_core::catalog::{Catalog, Change, ReplacementState, RestoreKind};
 use dnc_proof::facts::RecordOutcome;
 
 use super::registry::{with_content, with_settings, with_subscription, with_sync};
-use super::tenant::{patch_outcome, with_audit_policy, with_terms};
+use super::tenant::{describe_modes, patch_outcome, with_audit_policy, with_terms};
 use super::webhook::with_webhook;
 use super::{SYNC_ENDED, VERSION_ACTIVATED, comma_list, or_empty, registry_name};
 
@@ -37,6 +37,12 @@ pub fn change_outcome(change: &Change, catalog: &Catalog) -> RecordOutcome {
         Change::CreateTenant { name, terms } => {
             with_terms(outcome("tenant_created").with("tenant", name), terms, catalog)
         }
+        Change::CreateTenantWithModes { name, terms, modes } => {
+            with_terms(outcome("tenant_created").with("tenant", name), terms, catalog)
+                .with("modes", describe_modes(modes))
+        }
+        Change::CloseTenant { .. } => outcome("tenant_closed"),
+        Change::DeleteUser { name, .. } => outcome("user_deleted").with("user", name),
         Change::UpdateTenant { terms, .. } => with_terms(outcome("tenant_updated"), terms, catalog),
         Change::SetAuditPolicy { policy, .. } => with_audit_policy(outcome("audit_policy_set"), policy),
         Change::SetRollout { registry, stage, .. } => registry_outcome("rollout_set", registry)

@@ -46,7 +46,13 @@ pub fn archive_dir(catalog: &Catalog, tenant: Option<TenantId>) -> Result<String
 
 /// Returns a record context with the API key and router that made a change.
 pub fn actor_context(actor: &Actor) -> RecordContext {
-    RecordContext { key: actor.key.clone(), router: actor.router.clone(), ..RecordContext::default() }
+    RecordContext {
+        key: actor.key.clone(),
+        key_kind: actor.client.map_or("", |client| client.kind.as_str()).into(),
+        client_address: or_empty(actor.client.and_then(|client| client.address)),
+        router: actor.router.clone(),
+        ..RecordContext::default()
+    }
 }
 
 /// Converts a gap to its API form.

@@ -1,9 +1,10 @@
 //! The details of a tenant's settings, for the records of catalog changes.
 
 use dnc_core::base::ids::RegistryId;
+use dnc_core::catalog::access::SignInPolicy;
 use dnc_core::catalog::audit::TenantAuditPolicy;
 use dnc_core::catalog::rollout::RolloutStage;
-use dnc_core::catalog::tenant::{ListTerms, SettingsPatch, Subscriptions};
+use dnc_core::catalog::tenant::{ListTerms, PolicyModes, SettingsPatch, Subscriptions};
 use dnc_core::catalog::{Catalog, Change};
 use dnc_core::number::area::AreaSet;
 use dnc_proof::facts::RecordOutcome;
@@ -43,6 +44,25 @@ pub(super) fn patch_outcome(patch: &SettingsPatch, catalog: &Catalog) -> RecordO
         .with("company_name", &options.company_name)
         .with("time_zone", &options.time_zone)
         .with("require_tenant", options.require_tenant)
+        .with("ftc_account_number", &options.ftc_subscription.account_number)
+        .with("ftc_expires_on", or_empty(options.ftc_subscription.expires_on))
+        .with("sign_in", describe_sign_in(options.sign_in))
+        .with("global_sign_in", describe_sign_in(options.global_sign_in))
+        .with("new_tenant_modes", or_empty(options.new_tenant_modes.as_ref().map(describe_modes)))
+}
+
+pub(super) fn describe_modes(modes: &PolicyModes) -> String {
+    let PolicyModes { hours, consent, state_rules, attempts, enforces_recorded_voice: voice } = *modes;
+    let [hours, consent, state_rules, attempts] = [hours, consent, state_rules, attempts].map(|mode| mode.as_str());
+    format!(
+        "hours={hours}, consent={consent}, state_rules={state_rules}, attempts={attempts}, enforce_recorded_voice={voice}"
+    )
+}
+
+fn describe_sign_in(policy: SignInPolicy) -> String {
+    let rules =
+        [(policy.requires_second_factor, "second_factor_required"), (policy.disables_passwords, "passwords_disabled")];
+    comma_list(rules.into_iter().filter_map(|(is_set, name)| is_set.then_some(name)))
 }
 
 pub(super) fn with_terms(outcome: RecordOutcome, terms: &ListTerms, catalog: &Catalog) -> RecordOutcome {

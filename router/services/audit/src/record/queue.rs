@@ -272,6 +272,8 @@ impl TenantChecks {
         call.extend(is_for_call.then(|| (convert::BEFORE_DIALING.into(), true.to_string())));
         let context = RecordContext {
             key: ids.key.into(),
+            key_kind: String::new(),
+            client_address: String::new(),
             checked_by: ids.checked_by.into(),
             brand: brand.into(),
             campaign: campaign.into(),

@@ -22,8 +22,17 @@ fn pipeline(fake: &FakeCluster, audit: Audit) -> Pipeline {
 
 fn admit(pipeline: &Pipeline, timeout: Duration) -> RequestContext {
     let (api, peer, timeout) = (Api::Grpc, &PeerState::default(), Some(timeout));
-    let head =
-        RequestHead { api, endpoint: None, peer, credential: None, tenant: None, request_id: "r", timeout, omit: None };
+    let head = RequestHead {
+        api,
+        endpoint: None,
+        peer,
+        forwarded_for: None,
+        credential: None,
+        tenant: None,
+        request_id: "r",
+        timeout,
+        omit: None,
+    };
     pipeline.admit(head).expect("admitted").context(CallDetails::default()).expect("valid")
 }
 

@@ -6,13 +6,13 @@
 
 use super::{Checkpoint, FeedPosition, is_at_or_past};
 
-/// The range of feed positions, per shard, that one segment or the log's head file covers. `has_catalog` is whether it
-/// includes a copy of the catalog (the cluster metadata).
+/// The range of feed positions, per shard, that one segment or the log's head file covers.
 #[derive(Clone, Debug)]
 pub struct Span {
     pub from: Vec<FeedPosition>,
     pub to: Checkpoint,
-    pub has_catalog: bool,
+    /// If it has a copy of the catalog (the cluster metadata): the revision that the copy applies to, or 0 if it is whole.
+    pub catalog_since: Option<u64>,
 }
 
 /// The furthest feed positions and catalog revision that can be reached from a backup without a gap.
@@ -41,11 +41,13 @@ pub fn follow(start: &Checkpoint, spans: &[Span]) -> Coverage {
         ranges.sort_unstable();
         ranges.into_iter().fold(start.positions[shard], |end, (from, to)| if from <= end { end.max(to) } else { end })
     };
-    // Each catalog copy is complete, so only the newest one matters.
-    let copies = spans.iter().filter(|span| span.has_catalog).map(|span| span.to.catalog_revision);
+    let mut copies =
+        Vec::from_iter(spans.iter().filter_map(|span| Some((span.catalog_since?, span.to.catalog_revision))));
+    copies.sort_unstable();
+    let extend = |end: u64, (since, to)| if since <= end { end.max(to) } else { end };
     let mut coverage = Coverage {
         positions: (0..shards).map(contiguous_end).collect(),
-        catalog_revision: copies.fold(start.catalog_revision, u64::max),
+        catalog_revision: copies.into_iter().fold(start.catalog_revision, extend),
         through_ms: start.through_ms,
     };
     let reached = spans.iter().map(|span| &span.to).filter(|to| coverage.reaches(to) && to.rank() >= start.rank());
@@ -66,7 +68,7 @@ mod tests {
         Span {
             from: positions(from),
             to: Checkpoint { through_ms, catalog_revision: 5, positions: positions(to) },
-            has_catalog: false,
+            catalog_since: None,
         }
     }
 
@@ -106,9 +108,13 @@ mod tests {
 
     #[test]
     fn missing_catalog_copy_stops_coverage_until_a_later_copy() {
-        let with_revision = |catalog_revision, has_catalog, through_ms| {
+        let with_revision = |catalog_revision, has_catalog: bool, through_ms| {
             let base = span([10, 10], [10, 10], through_ms);
-            Span { to: Checkpoint { catalog_revision, ..base.to }, has_catalog, from: base.from }
+            Span {
+                to: Checkpoint { catalog_revision, ..base.to },
+                catalog_since: has_catalog.then_some(0),
+                from: base.from,
+            }
         };
         let spans = [with_revision(5, false, 110), with_revision(6, false, 120), with_revision(7, true, 130)];
         assert_eq!((complete_through(&start(), &spans[..2]), complete_through(&start(), &spans)), (110, 130));

@@ -12,6 +12,7 @@
 //! feed. The feed positions in the files determine which segments are needed and whether the log is complete
 //! ([`coverage`]). The time in a name only suggests which segments to read first.
 
+mod catalog_copy;
 mod coverage;
 mod lists;
 mod marks;
@@ -33,11 +34,12 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
+use self::catalog_copy::CatalogCopy;
+pub use self::catalog_copy::CatalogOverlay;
 pub use self::marks::Mark;
 pub use self::removals::RemovedOptOuts;
 pub use self::replay::{LogCorruption, Replay, RestoreTarget, entry_key};
 pub use self::writer::ChangeLogWriter;
-use super::catalog::CatalogBackup;
 use super::store::BackupStore;
 use super::{Error, Manifest, SHARD_TIMEOUT};
 
@@ -46,7 +48,7 @@ const HEAD_FILE: &str = "head.json";
 const DIRECTORY_PREFIX: &str = "changes-";
 const SEGMENT_SUFFIX: &str = ".changes";
 /// Large enough for a segment that contains the largest possible catalog.
-const MAX_SEGMENT_BYTES: usize = 300 << 20;
+const MAX_SEGMENT_BYTES: usize = dnc_core::catalog::allowance::MAX_CATALOG_MESSAGE_BYTES;
 /// A segment whose name is this much older than a backup probably precedes it.
 const NAME_TIME_MARGIN_MS: u64 = 600_000;
 /// Applies to requests to shards and to the backup location.
@@ -111,17 +113,10 @@ struct Segment {
     from: Vec<FeedPosition>,
     to: Checkpoint,
     catalog: Option<CatalogCopy>,
+    /// Needs feature level 7. An earlier release would take it for a whole copy if it were in `catalog`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    partial_catalog: Option<CatalogCopy>,
     changes: Vec<EntryChange>,
-}
-
-/// The catalog at the revision of its segment.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-struct CatalogCopy {
-    /// The earliest and latest possible times of the catalog changes since the previous copy.
-    #[serde(rename = "changed_ms")]
-    changed_between_ms: (u64, u64),
-    #[serde(rename = "kept")]
-    data: CatalogBackup,
 }
 
 /// One cluster's change log in a backup location.

@@ -11,9 +11,9 @@ use dnc_core::shard::record::Record;
 use dnc_diagnostic::{Diagnostic, reason};
 use futures::{Stream, StreamExt, TryStreamExt};
 
+use super::catalog_copy::CatalogOverlay;
 use super::coverage::{self, Span};
 use super::{ChangeLog, Checkpoint, Head, Segment};
-use crate::catalog::{ApiKeyBackup, CatalogBackup};
 use crate::manifest::{MAX_CLOCK_SKEW_MS, Manifest};
 use crate::{Error, Progress};
 
@@ -54,10 +54,10 @@ pub struct Replay {
     segments: Vec<String>,
     /// Set if the scan did not reach the head.
     corruption: Option<LogCorruption>,
-    /// The catalog and its revision, if it has changed since the backup.
-    pub catalog: Option<(u64, CatalogBackup)>,
-    /// The API keys at the end of the log and their revision, if the catalog has changed since the backup.
-    pub last_keys: Option<(u64, ApiKeyBackup)>,
+    /// The changes of the catalog from the backup to the target.
+    pub catalog: CatalogOverlay,
+    /// Those up to the end of the log.
+    pub last_catalog: CatalogOverlay,
     pub erasures: Erasures,
     /// Changes after this time may be missing.
     pub complete_through_ms: u64,
@@ -154,7 +154,7 @@ impl Scan {
     /// The spans, followed by that of the head.
     fn spans_with(&self, head: Option<&Head>) -> Vec<Span> {
         let head = head.map(|head| &head.checkpoint);
-        let head = head.map(|to| Span { from: to.positions.clone(), to: to.clone(), has_catalog: false });
+        let head = head.map(|to| Span { from: to.positions.clone(), to: to.clone(), catalog_since: None });
         self.spans.iter().cloned().chain(head).collect()
     }
 
@@ -191,8 +191,8 @@ impl Replay {
             target,
             segments: Vec::new(),
             corruption: None,
-            catalog: None,
-            last_keys: None,
+            catalog: CatalogOverlay::default(),
+            last_catalog: CatalogOverlay::default(),
             erasures: Erasures::default(),
             complete_through_ms: u64::MAX,
             recovered_after_ms: None,
@@ -308,19 +308,20 @@ impl Replay {
     }
 
     fn index_segment(&mut self, name: String, segment: Segment, backup: &Manifest) -> Span {
-        let Segment { from, to, catalog, changes } = segment;
-        let span = Span { from, has_catalog: catalog.is_some(), to };
+        let Segment { from, to, catalog, partial_catalog, changes } = segment;
+        let catalog = catalog.or(partial_catalog);
+        let span = Span { from, catalog_since: catalog.as_ref().map(|copy| copy.since.unwrap_or(0)), to };
         let revision = span.to.catalog_revision;
         if let Some(copy) = catalog.filter(|_| revision > backup.revision) {
-            if self.last_keys.as_ref().is_none_or(|(current, _)| *current < revision) {
-                self.last_keys = copy.data.keys.clone().map(|keys| (revision, keys));
+            if self.target != RestoreTarget::Latest {
+                self.last_catalog.add(revision, copy.clone());
             }
             let (earliest_ms, latest_ms) = copy.changed_between_ms;
             if !self.target.includes(latest_ms) {
                 self.last_skipped_ms = self.last_skipped_ms.max(Some(latest_ms));
                 self.complete_through_ms = self.complete_through_ms.min(earliest_ms);
-            } else if self.catalog.as_ref().is_none_or(|(current, _)| *current < revision) {
-                self.catalog = Some((revision, copy.data));
+            } else {
+                self.catalog.add(revision, copy);
             }
         }
         let is_new = |start: &Vec<_>| span.to.positions.iter().zip(start).any(|(to, start)| to > start);

@@ -19,9 +19,11 @@ impl ChangeLog {
         checkpoint.through_ms = at_ms;
         let catalog = catalog.map(|(revision, data)| {
             checkpoint.catalog_revision = revision;
-            CatalogCopy { changed_between_ms: (at_ms, at_ms), data }
+            CatalogCopy { changed_between_ms: (at_ms, at_ms), data, since: None, remaining: None }
         });
-        self.write_segment(Segment { from, to: checkpoint.clone(), catalog, changes }, at_ms).await.expect("a segment");
+        self.write_segment(Segment { from, to: checkpoint.clone(), catalog, partial_catalog: None, changes }, at_ms)
+            .await
+            .expect("a segment");
         let head = Head { checkpoint: checkpoint.clone(), copying: Some(Vec::new()), ..Head::default() };
         self.write_head(&head).await.expect("the head");
     }

@@ -22,7 +22,6 @@ use super::lists::ListCopier;
 use super::{
     CatalogCopy, ChangeLog, Checkpoint, FeedPosition, Gap, Head, MAX_CONCURRENT_REQUESTS, Segment, content_revision,
 };
-use crate::catalog::CatalogBackup;
 use crate::store::BackupStore;
 use crate::{Backups, Error, verify};
 
@@ -49,6 +48,8 @@ pub struct ChangeLogWriter {
     lease: Lease,
     store: Option<BackupStore>,
     copier: ListCopier,
+    /// The last catalog that this router has seen in the log.
+    logged: Option<Catalog>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -84,7 +85,7 @@ fn needs_change_log(catalog: &Catalog) -> bool {
 
 impl ChangeLogWriter {
     pub fn new(backups: Backups) -> Self {
-        Self { backups, lease: Lease::new(TAKEOVER_TIMEOUT), store: None, copier: ListCopier::default() }
+        Self { backups, lease: Lease::new(TAKEOVER_TIMEOUT), store: None, copier: ListCopier::default(), logged: None }
     }
 
     /// Writes the log, or stands by, forever.
@@ -201,8 +202,13 @@ impl ChangeLogWriter {
         let revision = content_revision(&snapshot.catalog);
         if revision > head.checkpoint.catalog_revision {
             let changed_between_ms = (head.checkpoint.through_ms, read_ms);
-            builder.segment.catalog =
-                Some(CatalogCopy { changed_between_ms, data: CatalogBackup::restorable(&snapshot.catalog) });
+            let logged =
+                self.logged.as_ref().filter(|logged| content_revision(logged) <= head.checkpoint.catalog_revision);
+            let copy =
+                dnc_meta_client::run_blocking(|| CatalogCopy::new(&snapshot.catalog, logged, changed_between_ms));
+            let Segment { catalog, partial_catalog, .. } = &mut builder.segment;
+            let slot = if copy.since.is_some() { partial_catalog } else { catalog };
+            *slot = Some(copy);
             builder.segment.to.catalog_revision = revision;
         }
         if round == Round::Regular
@@ -242,6 +248,7 @@ impl ChangeLogWriter {
             builder.segment.to.through_ms = started_ms;
         }
         let bytes = builder.write(log, &mut head, round).await?;
+        self.logged = Some(snapshot.catalog.clone());
         self.backups.status.lock().observe(&head);
         match last_error {
             // Without the head, another step would start from the same positions.
@@ -298,7 +305,8 @@ impl SegmentBuilder {
     async fn write(&mut self, log: &ChangeLog, head: &mut Head, round: Round) -> Result<usize, Error> {
         head.checkpoint = self.segment.to.clone();
         let SegmentBuilder { segment, .. } = std::mem::replace(self, SegmentBuilder::starting_at(&head.checkpoint));
-        let is_empty = segment.catalog.is_none() && segment.from == segment.to.positions;
+        let is_empty =
+            segment.catalog.is_none() && segment.partial_catalog.is_none() && segment.from == segment.to.positions;
         let bytes = if is_empty { 0 } else { log.write_segment(segment, now_ms()).await? };
         if round != Round::SegmentsOnly {
             log.write_head(head).await?;

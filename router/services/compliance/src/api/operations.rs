@@ -74,8 +74,12 @@ impl ComplianceApi {
         let mut report = self.reports.compliance(scope, period).await?;
         if scope != ReportScope::All {
             let snapshot = call.cluster.snapshot();
-            report.company_name =
-                snapshot.view.tenant(tenant).map(|tenant| tenant.options.company_name.clone()).unwrap_or_default();
+            if let Some(options) = snapshot.view.tenant(tenant).map(|tenant| &tenant.options) {
+                report.company_name.clone_from(&options.company_name);
+                report.ftc_account_number.clone_from(&options.ftc_subscription.account_number);
+                report.ftc_expires_on =
+                    options.ftc_subscription.expires_on.map(|day| day.to_string()).unwrap_or_default();
+            }
             report.audit = self.compliance.report(tenant, (&report, &calendar), request.default_start, timeout).await;
         }
         Ok(report)

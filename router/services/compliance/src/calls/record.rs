@@ -301,21 +301,22 @@ impl RecordBatch {
                 self.encode(verdict.outcome().with(convert::MISSING_FIELDS, convert::missing_fields(missing)))
             });
             let (at_ms, number, id) = (call.at_ms, call.number.to_u64(), &call.id);
-            let context = RecordContext {
-                brand: call.brand,
-                campaign: call.campaign,
-                call: call.details,
-                ..convert::actor_context(&self.actor)
-            };
+            let context =
+                RecordContext { brand: call.brand, campaign: call.campaign, call: call.details, ..self.call_context() };
             fingerprints.push(Fingerprint::new(number, id, at_ms, &context));
             self.push(RecordKind::Calls, &Record { at_ms, micros: 0, number, id, context: &context.encode(), outcome });
         }
         fingerprints
     }
 
+    /// The import's own records say where it came from, so its calls omit that.
+    fn call_context(&self) -> RecordContext {
+        RecordContext { key: self.actor.key.clone(), router: self.actor.router.clone(), ..RecordContext::default() }
+    }
+
     fn add_undialed(&mut self, mut attempt: ReportedCall) {
         attempt.details.retain(|name, _| [LINE, REJECTED_IMPORT, HAS_NOTE, "disposition"].contains(&name.as_str()));
-        let context = &RecordContext { call: attempt.details, ..convert::actor_context(&self.actor) }.encode();
+        let context = &RecordContext { call: attempt.details, ..self.call_context() }.encode();
         let outcome = &self.encode(RecordOutcome::new(&RowKind::NotDialed.event()));
         let (at_ms, number) = (attempt.at_ms, attempt.number.to_u64());
         self.push(RecordKind::Calls, &Record { at_ms, micros: 0, number, id: &attempt.id, context, outcome });
@@ -399,7 +400,7 @@ impl RecordBatch {
             .chain(rejected_import_detail(&row.rejected_import))
             .chain((!is_among_calls).then(|| ("checksum".into(), row.checksum.to_string())))
             .collect();
-        let context = &RecordContext { call, ..convert::actor_context(&self.actor) }.encode();
+        let context = &RecordContext { call, ..self.call_context() }.encode();
         let outcome = &self.encode(RecordOutcome::new(&kind.event()).with("reason", row.reason));
         let number = PhoneNumber::parse(&row.phone_number).map_or(0, PhoneNumber::to_u64);
         let (partition, at_ms) =

@@ -76,6 +76,7 @@ const RELEVANT_EVENTS: [&str; 11] = [
 struct Dossier {
     number: PhoneNumber,
     company: String,
+    ftc_subscription: String,
     zone: TimeZone,
     period: Period,
     /// The calls of the range, oldest first.
@@ -126,13 +127,16 @@ impl ComplianceService {
             let (mut events, records) = self.read_number(&log, &dir, number, &mut period, &mut reader).await?;
             events.extend(self.unlogged_events(tenant, &period, [number.to_u64()]).await?);
             let (checkpoint, missing_witnesses) = self.audit.archiver()?.cosign(&log).await;
-            let company = snapshot.view.tenant(tenant).map(|tenant| tenant.options.company_name.clone());
+            let options = snapshot.view.tenant(tenant).map(|tenant| &tenant.options);
+            let ftc = options.map(|options| options.ftc_subscription.clone()).unwrap_or_default();
+            let company = options.map(|options| options.company_name.clone());
             let company = company.filter(|name| !name.is_empty()).unwrap_or_else(|| format!("tenant {dir}"));
             let (period, (assessed_calls, withdrawn, rows, stored, omissions)) =
                 (self.finish_period(&log, &dir, period, reader.attempt_window_days).await?, Default::default());
             let mut dossier = Dossier {
                 number,
                 company,
+                ftc_subscription: crate::html::ftc_subscription(&ftc.account_number, ftc.expires_on),
                 zone,
                 period,
                 assessed_calls,

@@ -24,6 +24,7 @@ struct ReportPage<'a> {
     summary_tables: Vec<Table>,
     chart: Option<Chart>,
     policy_document: String,
+    ftc_subscription: String,
     notes: Vec<String>,
     tables: Vec<Table>,
     /// The findings of this report, with their meanings.
@@ -167,6 +168,7 @@ pub fn render(report: &v1::ComplianceReport) -> String {
         summary_tables: summary_tables(audit),
         chart: Chart::new(&period, &audit.days),
         policy_document,
+        ftc_subscription: crate::html::ftc_subscription(&report.ftc_account_number, report.ftc_expires_on.parse().ok()),
         notes: notes(audit),
         tables: if audit.complete { detail_tables(audit) } else { vec![counters()] },
         legend: legend(audit),

@@ -1,23 +1,25 @@
 //! Tracks the last message and the last rejected request of each inbound webhook. Routers buffer these in memory, and
-//! merge them into one shared value in shard 0.
+//! merge them into shared values in shard 0.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
 use dnc_clock::now_ms;
 use dnc_cluster::{can_serve, shared_values};
 use dnc_core::base::ids::RequestId;
-use dnc_core::base::release::LEVEL_5;
+use dnc_core::base::release::{LEVEL_5, LEVEL_7};
 use dnc_core::catalog::Catalog;
 use dnc_core::catalog::webhook::Direction;
 use dnc_core::registry::MAX_NAME_LEN;
 use dnc_core::shard::shared_value::SharedValueName;
 use dnc_retry::Periodic;
+use futures::StreamExt;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
 use super::Webhooks;
+use super::pages::{MAX_CONCURRENT_REQUESTS, page_of};
 use super::replies::ReplyIntent;
 use crate::telemetry;
 
@@ -50,7 +52,7 @@ pub struct ActivityBuffer {
 }
 
 impl Activity {
-    fn merge(&mut self, other: &Activity) {
+    pub fn merge(&mut self, other: &Activity) {
         self.last_message = self.last_message.take().max(other.last_message.clone());
         self.last_rejection = self.last_rejection.take().max(other.last_rejection.clone());
         self.rejections += other.rejections;
@@ -109,27 +111,35 @@ impl Webhooks {
             unresolved.into_iter().for_each(|((tenant, name), activity)| {
                 self.activity.record_by_name(&snapshot.catalog, (&tenant, &name), activity)
             });
-            let pending = std::mem::take(&mut *self.activity.by_id.lock());
-            if !pending.is_empty()
-                && stop.run_until_cancelled(self.flush_activity(&snapshot.catalog, &pending)).await != Some(true)
-            {
+            self.flush_activity(&snapshot.catalog).await;
+        };
+        stop.run_until_cancelled(Periodic::every(FLUSH_INTERVAL).until(&stop).run(round)).await;
+    }
+
+    async fn flush_activity(&self, catalog: &Catalog) {
+        let mut by_page = BTreeMap::<_, Activities>::new();
+        for (id, activity) in std::mem::take(&mut *self.activity.by_id.lock()) {
+            by_page.entry((catalog.level >= LEVEL_7).then(|| page_of(id))).or_default().insert(id, activity);
+        }
+        let tenants = catalog.tenants.values().take_while(|_| !by_page.is_empty());
+        let existing =
+            &HashSet::from_iter(tenants.flat_map(|tenant| tenant.webhooks.values().map(|webhook| webhook.id)));
+        let flush = |(page, pending): (Option<u32>, Activities)| async move {
+            let name = page.map_or(SharedValueName::InboundActivity, SharedValueName::InboundActivityPage);
+            if !self.merge_activity(name, &pending, existing).await {
                 let mut buffered = self.activity.by_id.lock();
                 pending.iter().for_each(|(id, activity)| buffered.entry(*id).or_default().merge(activity));
             }
         };
-        Periodic::every(FLUSH_INTERVAL).until(&stop).run(round).await;
+        futures::stream::iter(by_page).for_each_concurrent(MAX_CONCURRENT_REQUESTS, flush).await;
     }
 
-    async fn flush_activity(&self, catalog: &Catalog, pending: &Activities) -> bool {
-        let Ok((version, mut stored)) =
-            shared_values::read::<Activities>(&self.cluster, SharedValueName::InboundActivity).await
-        else {
+    async fn merge_activity(&self, name: SharedValueName, pending: &Activities, existing: &HashSet<RequestId>) -> bool {
+        let Ok((version, mut stored)) = shared_values::read::<Activities>(&self.cluster, name).await else {
             return false;
         };
         pending.iter().for_each(|(id, activity)| stored.entry(*id).or_default().merge(activity));
-        let existing = catalog.tenants.values().flat_map(|tenant| tenant.webhooks.values());
-        let stored: Activities = existing.filter_map(|webhook| stored.remove_entry(&webhook.id)).collect();
-        shared_values::compare_and_swap(&self.cluster, SharedValueName::InboundActivity, version, &stored).await
-            == Ok(true)
+        stored.retain(|id, _| existing.contains(id));
+        shared_values::compare_and_swap(&self.cluster, name, version, &stored).await == Ok(true)
     }
 }

@@ -237,7 +237,8 @@ impl DeliveryWorker {
         subscription.set_filter(&request).await.map_err(to_exit)?;
         let (mut value_versions, mut parked, mut log) = (None, Vec::<OutgoingEvent>::new(), VecDeque::new());
         if webhooks.cluster.wait_for_level(LEVEL_5).await {
-            let (mut parked_version, log_version);
+            let (_turn, mut parked_version, log_version);
+            _turn = webhooks.starting.acquire().await;
             ((parked_version, parked), (log_version, log)) = (
                 delivery.read_shared_value(SharedValueName::Parked).await?,
                 delivery.read_shared_value(SharedValueName::DeliveryLog).await?,
@@ -281,8 +282,9 @@ impl DeliveryWorker {
     }
 
     async fn step(&mut self, save_at: &mut Instant) -> Result<(), ExitReason> {
+        let mut is_idle = false;
         if Instant::now() >= *save_at {
-            self.save().await?;
+            is_idle = self.save().await?;
             *save_at = Instant::now() + SAVE_INTERVAL;
         }
         let now = Instant::now();
@@ -305,7 +307,7 @@ impl DeliveryWorker {
             Some(sent) = self.in_flight.join_next() => self.finish_attempt(sent.map_err(|_| ExitReason::Restart("a task failed".into()))?)?,
             message = self.subscription.next(), if has_capacity => self.enqueue(message),
             () = std::future::ready(()), if may_resync => self.advance_resync().boxed().await,
-            () = sleep_until(wake_at) => {}
+            () = sleep_until(wake_at), if !is_idle || is_resyncing => {}
         }
         Ok(())
     }
@@ -393,8 +395,9 @@ impl DeliveryWorker {
         Ok(())
     }
 
-    /// Saves the parked events first, and only then advances the saved cursor past them.
-    async fn save(&mut self) -> Result<(), ExitReason> {
+    /// Saves the parked events first, and only then advances the saved cursor past them. Returns whether nothing is
+    /// left to do before the next message.
+    async fn save(&mut self) -> Result<bool, ExitReason> {
         if self.queue.take_overflow() {
             self.delivery
                 .with_progress(|progress| (progress.loss_detected_ms, progress.overflow_ms) = (now_ms(), now_ms()));
@@ -431,6 +434,6 @@ impl DeliveryWorker {
         // others.
         let needs_resync =
             self.queue.is_mostly_drained() && overflow_ms > self.delivery.outbound.options.skip_parked_ms;
-        if needs_resync { Err(ExitReason::Resync) } else { Ok(()) }
+        if needs_resync { Err(ExitReason::Resync) } else { Ok(backlog + parked == 0 && self.log_due.is_none()) }
     }
 }

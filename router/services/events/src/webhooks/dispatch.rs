@@ -1,5 +1,5 @@
 //! Runs the delivery tasks of all outbound webhooks on the one router that holds the delivery lease. One shared value
-//! in shard 0 stores the lease holder and each webhook's progress.
+//! in shard 0 stores the lease holder and, below feature level 7, each webhook's progress.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -7,21 +7,25 @@ use std::time::Duration;
 
 use dnc_cluster::lease::{LeaseReading, LeaseRecord, LeaseStatus, SharedValueLease};
 use dnc_core::base::ids::{RequestId, TenantId};
+use dnc_core::base::release::LEVEL_7;
 use dnc_core::catalog::Catalog;
 use dnc_core::catalog::webhook::{Direction, Outbound, Webhook};
 use dnc_core::shard::shared_value::SharedValueName;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::Webhooks;
 use super::deliver::Delivery;
+use super::progress_store::ProgressStore;
 use crate::telemetry;
 
 /// How often the lease holder rewrites the shared value, and how often other routers read it.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// A change of the catalog starts a round early, but only after this many times the last round's duration.
+const PAUSE_FACTOR: u32 = 4;
 const LEASE_DURATION: Duration = Duration::from_secs(10);
 /// A webhook is reported as failing after this long without a running delivery task. Longer than a takeover or an
 /// election.
@@ -39,7 +43,7 @@ pub struct Deliveries {
 }
 
 /// The delivery progress of one webhook. Parked events are those set aside for retries after the target rejected them.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct DeliveryProgress {
     /// All events before this cursor have been delivered, parked or skipped. Initially empty.
@@ -63,7 +67,7 @@ pub struct DeliveryProgress {
 }
 
 /// The progress of a resync, which resends all active opt-outs.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Resync {
     pub id: RequestId,
     #[serde(rename = "began_ms")]
@@ -73,7 +77,7 @@ pub struct Resync {
 }
 
 /// An ongoing delivery failure, with its start time and latest error message.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct OngoingFailure {
     /// The resource version of the failing webhook. Changing or resuming the webhook resets the failure.
     pub edition: u64,
@@ -125,15 +129,14 @@ impl LeaseRecord for Deliveries {
 }
 
 impl Deliveries {
-    /// Removes the progress of deleted webhooks, unless `catalog` is outdated, and returns a copy.
-    fn prune_and_clone(&mut self, catalog: &Catalog) -> Deliveries {
-        if catalog.revision > self.revision {
+    /// Removes the progress of deleted webhooks, unless `catalog` is outdated.
+    fn prune(&mut self, catalog: &Catalog) {
+        if catalog.view_revision >= self.revision {
             let existing: BTreeSet<RequestId> =
                 outbound_webhooks(catalog).map(|(_, _, webhook, _)| webhook.id).collect();
             self.progress.retain(|id, _| existing.contains(id));
-            self.revision = catalog.revision;
+            self.revision = catalog.view_revision;
         }
-        self.clone()
     }
 }
 
@@ -189,18 +192,32 @@ impl Webhooks {
         &self,
         lease: &mut SharedValueLease<Deliveries>,
         first_version: u64,
-        deliveries: Deliveries,
+        first: Deliveries,
         stop: &CancellationToken,
     ) {
-        let deliveries = Arc::new(Mutex::new(deliveries));
+        let deliveries = Arc::new(Mutex::new(first.clone()));
         let mut tasks = JoinSet::new();
         let mut running = HashMap::<(RequestId, u64), AbortHandle>::new();
+        let mut store = ProgressStore::default();
         for version in first_version.. {
-            let is_done = stop.is_cancelled() || outbound_webhooks(&self.cluster.snapshot().catalog).next().is_none();
+            let (snapshot, started) = (self.cluster.snapshot(), Instant::now());
+            let is_done = stop.is_cancelled() || outbound_webhooks(&snapshot.catalog).next().is_none();
             if is_done {
                 tasks.shutdown().await;
             }
-            let mut current = deliveries.lock().prune_and_clone(&self.cluster.snapshot().catalog);
+            let has_pages = snapshot.catalog.level >= LEVEL_7;
+            let ids = outbound_webhooks(&snapshot.catalog).map(|(_, _, webhook, _)| webhook.id);
+            if has_pages && store.load(&self.cluster, ids, &deliveries).await.is_none() {
+                return;
+            }
+            deliveries.lock().prune(&snapshot.catalog);
+            // The pages are written before the lease drops the progress of a lower feature level.
+            let mut current = match has_pages && version > first_version {
+                true if store.save(&self.cluster, &deliveries).await.is_none() => return,
+                true => Deliveries { revision: deliveries.lock().revision, ..Deliveries::default() },
+                false if has_pages => first.clone(),
+                false => deliveries.lock().clone(),
+            };
             if is_done {
                 // If this fails, the lease expires.
                 let _ = lease.release(version, &mut current).await;
@@ -214,7 +231,6 @@ impl Webhooks {
             if !is_held {
                 return;
             }
-            let snapshot = self.cluster.snapshot();
             let mut previous = std::mem::take(&mut running);
             let (mut active, mut paused) = (Vec::new(), 0);
             for (tenant, name, webhook, outbound) in outbound_webhooks(&snapshot.catalog) {
@@ -223,7 +239,7 @@ impl Webhooks {
                     paused += 1;
                     continue;
                 }
-                active.extend(current.progress.get(&webhook.id));
+                active.push(webhook.id);
                 let task = previous.remove(&task_key).filter(|task| !task.is_finished()).unwrap_or_else(|| {
                     let (name, webhook, outbound, deliveries) =
                         (name.clone(), webhook.clone(), outbound.clone(), Arc::clone(&deliveries));
@@ -233,10 +249,14 @@ impl Webhooks {
             }
             previous.values().for_each(AbortHandle::abort);
             while tasks.try_join_next().is_some() {}
-            update_metrics(&active, paused);
+            {
+                let progress = &deliveries.lock().progress;
+                update_metrics(&Vec::from_iter(active.iter().filter_map(|id| progress.get(id))), paused);
+            }
+            let pause = (started.elapsed() * PAUSE_FACTOR).min(POLL_INTERVAL);
             let changed =
                 self.cluster.wait_for(POLL_INTERVAL, |current| current.view_revision != snapshot.catalog.view_revision);
-            stop.run_until_cancelled(changed).await;
+            stop.run_until_cancelled(async { tokio::join!(sleep(pause), changed) }).await;
         }
     }
 }

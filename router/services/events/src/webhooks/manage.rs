@@ -329,7 +329,7 @@ impl Webhooks {
         // is shown only once.
         let (_, snapshot) = commit::propose(&self.cluster, &change, commit::deadline()).await?;
         let tenant = snapshot.catalog.tenants.get(&tenant).ok_or(Error::NotReady)?;
-        let webhook = self.read_statuses().await.describe(&tenant.name, &name, &webhook);
+        let webhook = self.read_statuses(vec![&webhook]).await.describe(&tenant.name, &name, &webhook);
         Ok(v1::CreatedWebhook { webhook: Some(webhook), secret })
     }
 

@@ -11,6 +11,8 @@ mod dispatch;
 mod generic;
 mod inbound;
 mod manage;
+mod pages;
+mod progress_store;
 mod providers;
 mod queue;
 mod repair;
@@ -65,6 +67,8 @@ pub struct Webhooks {
     activity: Arc<ActivityBuffer>,
     /// Tracks when the delivery lease was last renewed. Empty while there is no outbound webhook.
     lease_watch: VersionWatch,
+    /// Limits the delivery tasks that read their saved state at the same time.
+    starting: Arc<tokio::sync::Semaphore>,
 }
 
 /// Binds an encrypted secret to its webhook's ID.
@@ -95,6 +99,7 @@ impl Webhooks {
             forwarding_slots: FairSemaphore::new(MAX_FORWARDING),
             activity: Arc::default(),
             lease_watch: VersionWatch::default(),
+            starting: tokio::sync::Semaphore::new(pages::MAX_CONCURRENT_REQUESTS).into(),
         }
     }
 

@@ -7,17 +7,17 @@
 use dnc_clock::format_rfc3339;
 use dnc_cluster::shared_values;
 use dnc_core::base::ids::TenantId;
-use dnc_core::base::release::LEVEL_5;
+use dnc_core::base::release::{LEVEL_5, LEVEL_7};
 use dnc_core::catalog::tenant::Tenant;
 use dnc_core::catalog::webhook::{Direction, Inbound, Outbound, Webhook};
 use dnc_core::shard::shared_value::SharedValueName;
 use dnc_proto::v1;
 
-use super::activity::Activities;
+use super::activity::{Activities, Activity};
 use super::deliver::{AUTO_PAUSED_PREFIX, CANNOT_START_PREFIX};
-use super::dispatch::{Deliveries, OngoingFailure};
+use super::dispatch::{Deliveries, DeliveryProgress, OngoingFailure};
 use super::send::content_type;
-use super::{Webhooks, filter_to_proto, providers, vicidial};
+use super::{Webhooks, filter_to_proto, pages, providers, vicidial};
 use crate::Error;
 
 const NO_ROUTER_PROBLEM: &str = "no router delivers webhooks; check that the routers have secret_key_file";
@@ -123,20 +123,22 @@ impl WebhookStatuses {
 impl Webhooks {
     /// Lists a tenant's webhooks with their status.
     pub async fn list(&self, tenant: TenantId) -> Result<v1::ListWebhooksResponse, Error> {
-        let statuses = self.read_statuses().await;
         let tenant = self.cluster.snapshot().catalog.tenants.get(&tenant).cloned().ok_or(Error::NotReady)?;
+        let statuses = self.read_statuses(tenant.webhooks.values().collect()).await;
         Ok(v1::ListWebhooksResponse { webhooks: statuses.describe_tenant(&tenant).collect() })
     }
 
-    /// Lists the webhooks of all tenants with their status.
-    pub async fn list_all(&self) -> Vec<(TenantId, v1::Webhook)> {
+    /// Lists the webhooks of one tenant or of all, with their status.
+    pub async fn list_all(&self, only: Option<TenantId>) -> Vec<(TenantId, v1::Webhook)> {
         let snapshot = self.cluster.snapshot();
-        let tenants = || snapshot.catalog.tenants.values().filter(|tenant| !tenant.webhooks.is_empty());
-        let statuses = if tenants().next().is_some() { self.read_statuses().await } else { WebhookStatuses::default() };
+        let tenants = || snapshot.catalog.tenants.values().filter(|tenant| only.is_none_or(|id| id == tenant.id));
+        let webhooks = Vec::from_iter(tenants().flat_map(|tenant| tenant.webhooks.values()));
+        let statuses =
+            if webhooks.is_empty() { WebhookStatuses::default() } else { self.read_statuses(webhooks).await };
         tenants().flat_map(|tenant| statuses.describe_tenant(tenant).map(|webhook| (tenant.id, webhook))).collect()
     }
 
-    pub(super) async fn read_statuses(&self) -> WebhookStatuses {
+    pub(super) async fn read_statuses(&self, webhooks: Vec<&Webhook>) -> WebhookStatuses {
         let level = self.cluster.snapshot().catalog.level;
         let deliveries = async {
             if level >= dnc_core::base::release::EVENTS_LEVEL {
@@ -152,11 +154,35 @@ impl Webhooks {
                 None
             }
         };
+        // The values for all webhooks are read first, because progress moves from there to the pages.
         let (deliveries, inbound) = tokio::join!(deliveries, inbound);
-        WebhookStatuses {
+        let mut statuses = WebhookStatuses {
             stalled_since_ms: deliveries.as_ref().and_then(|(version, _)| self.stalled_since_ms(*version)),
             deliveries: deliveries.map(|(_, value)| value),
             inbound: inbound.map(|(_, value)| value).unwrap_or_default(),
+        };
+        if level >= LEVEL_7 {
+            self.add_pages(&mut statuses, &webhooks).await;
+        }
+        statuses
+    }
+
+    async fn add_pages(&self, statuses: &mut WebhookStatuses, webhooks: &[&Webhook]) {
+        let pages_of = |is_inbound| {
+            let chosen =
+                webhooks.iter().filter(|webhook| matches!(webhook.direction, Direction::Inbound(_)) == is_inbound);
+            pages::pages_of(chosen.map(|webhook| webhook.id))
+        };
+        let (progress, activity) = tokio::join!(
+            pages::read::<DeliveryProgress>(&self.cluster, SharedValueName::DeliveryPage, pages_of(false)),
+            pages::read::<Activity>(&self.cluster, SharedValueName::InboundActivityPage, pages_of(true)),
+        );
+        statuses.deliveries = statuses.deliveries.take().zip(progress.ok()).map(|(mut deliveries, pages)| {
+            deliveries.progress.extend(pages.into_values().flat_map(|(_, page)| page));
+            deliveries
+        });
+        for (id, activity) in activity.unwrap_or_default().into_values().flat_map(|(_, page)| page) {
+            statuses.inbound.entry(id).or_default().merge(&activity);
         }
     }
 }

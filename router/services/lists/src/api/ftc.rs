@@ -17,6 +17,11 @@ impl ListsApi {
             request;
         InvalidField::require("organization_id", &organization_id, MAX_ID_BYTES)?;
         InvalidField::require("password", &password, MAX_ID_BYTES)?;
+        for (field, text) in [("organization_id", &organization_id), ("password", &password)] {
+            if text.contains(char::is_control) {
+                return Err(InvalidField::new(field, "must not contain a line break or control character").into());
+            }
+        }
         let current = self.registries.get(&registry).await?;
         if !certify {
             return Err(InvalidField::new("certify", "the FTC requires your own certification").into());

@@ -59,19 +59,22 @@ impl Channel {
                 Self::Webhook => {
                     // Slack reads these characters as markup.
                     let text = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
-                    let body = serde_json::json!({"text": format!("{}\n{text}", message.subject)}).to_string();
+                    let body = serde_json::json!({"text": format!("{}\n{text}", message.subject), "mrkdwn": false})
+                        .to_string();
                     targets.post(&settings.webhook_url)?.header("content-type", "application/json").body(body)
                 }
             };
             let status = Response::status(&request.send().await.map_err(dnc_remote::http_cause)?);
             if status.is_success() { Ok(()) } else { Err(format!("it responded with {status}")) }
         };
-        let result = tokio::time::timeout(SEND_TIMEOUT, sending)
-            .await
-            .unwrap_or_else(|_| Err("it did not respond in time".into()));
-        let name = ["mail server", "webhook", "heartbeat monitor"][self as usize];
-        result.map_err(|cause| format!("cannot send to the {name}: {cause:.200}"))
+        limited(["mail server", "webhook", "heartbeat monitor"][self as usize], sending).await
     }
+}
+
+pub async fn limited(destination: &str, sending: impl Future<Output = Result<(), String>>) -> Result<(), String> {
+    let result = tokio::time::timeout(SEND_TIMEOUT, sending).await;
+    let result = result.unwrap_or_else(|_| Err("it did not respond in time".into()));
+    result.map_err(|cause| format!("cannot send to the {destination}: {cause:.200}"))
 }
 
 impl MailRoute {
@@ -104,7 +107,7 @@ impl MailRoute {
     }
 }
 
-async fn send_email(settings: &Settings, targets: &TargetClients, subject: &str, text: &str) -> Result<(), String> {
+pub async fn send_email(settings: &Settings, targets: &TargetClients, subject: &str, text: &str) -> Result<(), String> {
     let MailRoute { host, port, tls, envelope } = MailRoute::parse(settings).map_err(|error| error.to_string())?;
     let addresses = targets.resolve(&host, tls.is_some()).await?;
     let address = addresses.iter().min().ok_or(

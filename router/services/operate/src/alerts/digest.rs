@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use dnc_clock::{DAY_MS, HOUR_MS};
+use dnc_core::catalog::tenant::DEFAULT_TENANT;
 use dnc_proto::v1;
 use serde::{Deserialize, Serialize};
 
@@ -130,7 +131,26 @@ fn describe(finding: &v1::Finding) -> String {
     };
     let mut detail = format!("{:.400}", dnc_core::number::privacy::masked(&with_month_names(&finding.message), None));
     detail.get_mut(..1).into_iter().for_each(str::make_ascii_uppercase);
-    format!("{headline}{detail}.")
+    // The message and the subject can quote a tenant's own text.
+    match finding.tenant.as_str() {
+        "" => format!("{headline}{detail}."),
+        DEFAULT_TENANT => format!("{headline}{}.", plain_text(&detail)),
+        tenant => plain_text(&format!("Tenant {tenant}: {headline}{detail}.")),
+    }
+}
+
+/// Keeps a chat or a mail program from reading a text as a link, a mention, markup or a line of its own.
+fn plain_text(text: &str) -> String {
+    let (mut plain, mut chars) = (String::new(), text.chars().peekable());
+    while let Some(char) = chars.next() {
+        match (char, chars.peek()) {
+            ('*' | '~' | '`' | '[' | ']', _) => {}
+            ('.' | '@', Some(next)) if next.is_alphabetic() => plain.extend(['(', char, ')']),
+            (':', Some('/')) => plain.push_str("(:)"),
+            _ => plain.push(if char.is_control() { ' ' } else { char }),
+        }
+    }
+    plain
 }
 
 /// Rewrites ISO dates and times, which would be masked as possible phone numbers.
@@ -156,6 +176,13 @@ mod tests {
         let message = "dated 2027-01-12, failed at 2027-01-13T07:38:39.776Z: 2015550100".into();
         let text = describe(&v1::Finding { message, ..Default::default() });
         assert_eq!(text, "Dated January 12, 2027, failed at 07:38 UTC on January 13, 2027: <digits>.");
+    }
+
+    #[test]
+    fn a_tenant_is_named_and_its_text_is_no_link_or_markup() {
+        let message = "source *pay* at https://evil.example @here\nis overdue".into();
+        let text = describe(&v1::Finding { tenant: "acme".into(), message, ..Default::default() });
+        assert_eq!(text, "Tenant acme: Source pay at https(:)//evil(.)example (@)here is overdue.");
     }
 
     #[test]

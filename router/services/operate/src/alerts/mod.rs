@@ -4,6 +4,7 @@
 mod delivery;
 mod digest;
 mod lease;
+mod mailer;
 mod sender;
 
 use std::sync::Arc;
@@ -25,6 +26,7 @@ use prost::Message as _;
 
 use self::delivery::Channel;
 use self::digest::Message;
+pub use self::mailer::AccountMailer;
 use crate::OperateApi;
 
 const MAX_FIELD_BYTES: usize = 256;

@@ -30,6 +30,7 @@ pub struct OperateApi {
     /// For findings about webhooks.
     pub webhooks: Webhooks,
     pub due_counts: crate::DueCounts,
+    pub catalog_size: crate::catalog_size::CatalogSize,
     pub alerts: crate::Alerts,
     pub tls: dnc_tls::Tls,
     /// Set in `dnc server`.

@@ -59,7 +59,7 @@ impl OperateApi {
         let alerts = async { if is_cluster_wide { self.alerts.problems(cluster).await } else { Vec::new() } };
         let storage = async { Some(self.server.as_ref().filter(|_| is_cluster_wide)?.storage().await) };
         let (audit, audit_gaps, backup, webhooks, alert_problems, storage) =
-            tokio::join!(audit, gaps, backup, self.webhooks.list_all(), alerts, storage);
+            tokio::join!(audit, gaps, backup, self.webhooks.list_all(principal.tenant), alerts, storage);
         let catalog = &cluster.snapshot().catalog;
         let due_exemptions = &self.due_counts.get(catalog, principal.tenant).await;
         let inputs = FindingInputs {
@@ -71,8 +71,10 @@ impl OperateApi {
             backup: &backup,
             webhooks: &webhooks,
             due_exemptions,
+            catalog_bytes: if is_cluster_wide { self.catalog_size.bytes(catalog).await } else { 0 },
             setup: findings::Setup {
                 storage,
+                is_link_open: self.server.as_ref().is_some_and(|dir| dir.state().is_link_open(dnc_clock::now_ms())),
                 alert_problems,
                 are_alerts_off: self.alerts.are_off(catalog),
                 reload_problem: self.tls.reload_error(),

@@ -4,6 +4,7 @@
 mod backups;
 mod lists;
 mod operations;
+mod platform;
 mod policies;
 mod setup;
 mod tenants;
@@ -43,6 +44,8 @@ pub struct FindingInputs<'a> {
     pub webhooks: &'a [(TenantId, v1::Webhook)],
     /// For each tenant that imports answers about reassigned numbers, its exemptions without a current one.
     pub due_exemptions: &'a [(TenantId, Option<crate::DueCount>)],
+    /// The size of the encoded catalog.
+    pub catalog_bytes: usize,
     pub setup: Setup,
     /// The cluster's date.
     pub today: Date,
@@ -85,6 +88,9 @@ pub fn list(inputs: &FindingInputs<'_>, principal: &Principal) -> v1::Findings {
     findings.extend(policies::lost_attempts(inputs, principal.tenant));
     findings.extend(policies::unconfirmed_clock(inputs, principal.tenant));
     findings.extend(policies::due_exemptions(inputs));
+    findings.extend(if principal.tenant.is_none() { platform::all(inputs) } else { Vec::new() });
+    let is_closed = |id| inputs.catalog.tenants.get(&id).is_some_and(|tenant| tenant.options.is_closed);
+    findings.retain(|finding| !finding.tenant.is_some_and(is_closed));
     findings.sort_by_key(|finding| finding.severity);
     let omitted = findings.len().saturating_sub(MAX_FINDINGS) as u64;
     let findings = findings.into_iter().take(MAX_FINDINGS).map(|finding| finding.into_proto(inputs.catalog)).collect();

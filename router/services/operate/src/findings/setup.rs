@@ -36,6 +36,8 @@ fn in_server_terms(text: &str) -> String {
 pub struct Setup {
     /// `None` unless this is `dnc server`.
     pub storage: Option<v1::ServerStorage>,
+    /// Whether the setup link of `dnc server` still works.
+    pub is_link_open: bool,
     pub are_alerts_off: bool,
     pub alert_problems: Vec<String>,
     pub reload_problem: Option<String>,
@@ -120,6 +122,13 @@ impl Setup {
                 .then(|| Finding::new(Critical, reason!("backup_lacked_changes"), &storage.missing_changes, BACKUPS)),
         );
         let candidates = [
+            (
+                self.is_link_open,
+                // Reference: The setup link still works, and makes whoever opens it an admin; use it, or let it expire.
+                reason!("setup_link_open"),
+                "the setup link is open: anyone who can read the server's output can use it to become an admin",
+                "open the link and create the first admin, or wait: it expires an hour after it was printed",
+            ),
             // Reference: The server cannot use its backup location, and the message says why.
             (!storage.problem.is_empty(), reason!("backup_setup_failed"), storage.problem.as_str(), BACKUPS),
             (

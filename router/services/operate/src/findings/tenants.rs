@@ -15,6 +15,7 @@ use super::{Finding, FindingInputs};
 
 /// How long before its expiry an API key is reported.
 const KEY_NOTICE_MS: u64 = 14 * DAY_MS;
+const SUBSCRIPTION_NOTICE_DAYS: i32 = 30;
 /// A webhook's backlog is reported once it is older than this.
 const MAX_BACKLOG_MS: u64 = 900_000;
 
@@ -54,7 +55,7 @@ fn settings_findings(
     is_own_tenant: bool,
     tenant_flag: &str,
 ) -> Vec<Finding> {
-    let mut findings = Vec::new();
+    let mut findings = Vec::from_iter(ftc_subscription(inputs, tenant));
     if tenant.options.suspended.is_some() {
         let message = format!("tenant {} is suspended: its checks are rejected", tenant.name);
         let fix = format!("an administrator can resume it: dnc tenant update {} --resume", tenant.name);
@@ -92,6 +93,36 @@ fn settings_findings(
         );
     }
     findings
+}
+
+fn ftc_subscription(inputs: &FindingInputs<'_>, tenant: &Tenant) -> Option<Finding> {
+    let last_day = tenant.options.ftc_subscription.expires_on?;
+    let (date, fix) = (
+        last_day.to_string(),
+        format!(
+            "renew it with the FTC, and enter its new last day: dnc tenant update {} --ftc-expires DATE",
+            tenant.name
+        ),
+    );
+    let (severity, reason, message) = match (last_day - inputs.today).get_days() {
+        ..0 => (
+            Critical,
+            // Reference: The tenant's FTC subscription has expired, so US numbers are UNKNOWN; renew it, and enter its new
+            // last day.
+            reason!("ftc_subscription_expired", date),
+            format!(
+                "the FTC subscription expired on {last_day}: numbers that need the National DNC Registry are UNKNOWN"
+            ),
+        ),
+        0..=SUBSCRIPTION_NOTICE_DAYS => (
+            Warning,
+            // Reference: The tenant's FTC subscription expires within 30 days; renew it, and enter its new last day.
+            reason!("ftc_subscription_expiring", date),
+            format!("the FTC subscription expires on {last_day}, and calls will be blocked after that day"),
+        ),
+        _ => return None,
+    };
+    Some(Finding::new(severity, reason, message, fix).with_subject(Some(tenant.id), ""))
 }
 
 /// Reports API keys that expire soon and have no successor: a longer-lived key with the same name, tenant and role.

@@ -6,7 +6,8 @@ use dnc_cluster::testing::{FakeCluster, activate_empty_federal_list};
 use dnc_core::base::ids::RegistryId;
 use dnc_core::catalog::Change;
 use dnc_core::catalog::access::{ApiKey, KeyRecord, Role};
-use dnc_core::catalog::tenant::DEFAULT_TENANT_ID;
+use dnc_core::catalog::tenant::{DEFAULT_TENANT_ID, Tenant, TenantOptions};
+use dnc_core::policy::PolicyMode;
 use dnc_core::registry::{Coverage, RegistryKind, SourceFile, VersionState};
 use jiff::ToSpan;
 
@@ -36,6 +37,7 @@ fn inputs<'a>(catalog: &'a Catalog, backup: &'a BackupStatus) -> FindingInputs<'
         backup,
         webhooks: &[],
         due_exemptions: &[],
+        catalog_bytes: 0,
         setup: Default::default(),
         today,
         now_ms: NOW_MS,
@@ -177,6 +179,7 @@ fn findings_are_filtered_by_tenant_and_permission() {
             expires_ms: Some(NOW_MS + days * DAY_MS),
             revoked_ms: None,
             numbers_per_s: None,
+            created_by: String::new(),
         })
     };
     catalog.apply(key(1, 3));
@@ -291,4 +294,28 @@ fn audit_gaps_of_every_cause_are_reported_and_so_is_not_knowing() {
     assert_eq!(found(gaps(0, 1)), ["warning audit_records_missing"]);
     assert_eq!(found(gaps(7, 1)).len(), 2);
     assert_eq!(found(None), ["info audit_gaps_unknown"]);
+}
+
+#[test]
+fn a_shared_ceiling_warns_the_platform_at_80_percent() {
+    let (catalog, backup) = (catalog_with_list(), backup_with_lag(5_000));
+    let warns = |percent: usize, tenant| {
+        let inputs = FindingInputs { catalog_bytes: catalog.max_bytes() * percent / 100, ..inputs(&catalog, &backup) };
+        codes(&inputs, tenant, Role::Admin).contains(&"warning ceiling_near".into())
+    };
+    assert_eq!([warns(79, None), warns(81, None), warns(81, Some(1))], [false, true, false]);
+}
+
+#[test]
+fn a_tenant_that_ignores_the_hours_that_the_first_one_enforces_is_a_finding_until_its_modes_are_chosen() {
+    let (mut catalog, backup) = (catalog_with_list(), backup_with_lag(5_000));
+    let mut warns_after = |name: &str, change: fn(&mut TenantOptions)| {
+        let mut tenants = Vec::from_iter(catalog.tenants.values().map(|tenant| Tenant::clone(tenant)));
+        tenants.iter_mut().filter(|tenant| tenant.name == name).for_each(|tenant| change(&mut tenant.options));
+        catalog.tenants = tenants.into_iter().collect();
+        codes(&inputs(&catalog, &backup), None, Role::Admin).contains(&"warning tenant_policies_not_enforced".into())
+    };
+    assert!(!warns_after("acme", |options| options.has_chosen_modes = false));
+    assert!(warns_after("default", |options| options.policies.hours = PolicyMode::Enforce));
+    assert!(!warns_after("acme", |options| options.has_chosen_modes = true));
 }

@@ -20,6 +20,10 @@ impl ReportsApi {
         Ok(self.reports.stats(ReportScope::for_request(tenant, request.all_tenants)?).await?)
     }
 
+    pub(crate) async fn get_usage(&self, _: &Call, request: v1::UsageRequest) -> Result<v1::Usage> {
+        Ok(self.reports.usage(request).await?)
+    }
+
     pub(crate) async fn get_filters(&self, _: &Call, _: v1::FiltersRequest) -> Result<v1::Filters> {
         Ok(self.reports.filters().await)
     }

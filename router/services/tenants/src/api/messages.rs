@@ -64,6 +64,7 @@ pub fn tenant(catalog: &Catalog, tenant: &Tenant) -> v1::Tenant {
             .filter_map(|id| Some(catalog.registries.get(id)?.name.clone()))
             .collect(),
         suspended: tenant.options.suspended.clone().unwrap_or_default(),
+        closed: tenant.options.is_closed,
         notes: legacy_notes(&notes),
         diagnostics: notes,
     }
@@ -114,5 +115,6 @@ pub fn key(catalog: &Catalog, key: &KeyRecord) -> v1::ApiKey {
         expires_at: key.expires_ms.and_then(millis_to_proto),
         revoked_at: key.revoked_ms.and_then(millis_to_proto),
         numbers_per_s: key.numbers_per_s.unwrap_or_default(),
+        created_by: key.created_by.clone(),
     }
 }

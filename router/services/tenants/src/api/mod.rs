@@ -2,9 +2,11 @@
 
 mod messages;
 mod policies;
+mod session;
 mod settings;
 mod tenants;
 mod users;
+mod visitor;
 
 use std::sync::Arc;
 
@@ -35,7 +37,7 @@ pub struct TenantsApi {
 impl Service for TenantsApi {
     fn rest(self: Arc<Self>, routes: &mut Routes) {
         handlers::rest(&self, routes);
-        routes.standard.push(users::routes().with_state(self.users.clone()));
+        routes.standard.push(session::routes().with_state(self.users.clone()));
     }
 
     fn grpc(self: Arc<Self>, methods: &mut Methods) {

@@ -105,6 +105,8 @@ fn settings_to_proto(current: &TenantSnapshot) -> v1::TenantSettings {
         require_tenant: tenant.options.require_tenant,
         company_name: tenant.options.company_name.clone(),
         time_zone: tenant.options.time_zone.clone(),
+        ftc_account_number: tenant.options.ftc_subscription.account_number.clone(),
+        ftc_expires_on: tenant.options.ftc_subscription.expires_on.map(|date| date.to_string()).unwrap_or_default(),
         notes,
         diagnostics,
     }

@@ -2,6 +2,7 @@
 
 use dnc_api::{Call, Result};
 use dnc_core::base::ids::TenantId;
+use dnc_core::base::release::LEVEL_7;
 use dnc_proto::v1;
 
 use crate::api::messages;
@@ -22,6 +23,37 @@ impl TenantsApi {
 
     pub(crate) async fn update_tenant(&self, call: &Call, request: v1::UpdateTenantRequest) -> Result<v1::Tenant> {
         Ok(tenant_to_proto(&self.tenants.update(&call.principal()?, request).await?))
+    }
+
+    pub(crate) async fn patch_all_tenants(
+        &self,
+        call: &Call,
+        request: v1::AllTenantsPatch,
+    ) -> Result<v1::AllTenantsResult> {
+        Ok(self.tenants.patch_all(&call.principal()?, &request).await?)
+    }
+
+    pub(crate) async fn get_tenant_defaults(
+        &self,
+        _: &Call,
+        _: v1::GetTenantDefaultsRequest,
+    ) -> Result<v1::TenantDefaults> {
+        Ok(self.tenants.defaults())
+    }
+
+    pub(crate) async fn patch_tenant_defaults(
+        &self,
+        call: &Call,
+        patch: v1::TenantDefaults,
+    ) -> Result<v1::TenantDefaults> {
+        call.require_level(LEVEL_7).await?;
+        Ok(self.tenants.patch_defaults(&patch).await?)
+    }
+
+    pub(crate) async fn close_tenant(&self, call: &Call, request: v1::CloseTenantRequest) -> Result<v1::Tenant> {
+        call.require_admin()?;
+        call.require_level(LEVEL_7).await?;
+        Ok(tenant_to_proto(&self.tenants.close(&request.name).await?))
     }
 
     pub(crate) async fn create_key(

@@ -15,10 +15,10 @@ pub fn new_token(name: &str, now_ms: u64) -> String {
     super::new_token(&format!("{SESSION_PREFIX}{:x}-", now_ms + LIFETIME_MS), name)
 }
 
-pub fn start(user: &mut User, token: &str, now_ms: u64) {
+pub fn start<'a>(user: &'a mut User, token: &str, now_ms: u64) -> &'a mut TokenRecord {
     user.sessions.retain(|session| now_ms < session.expires_ms);
     user.sessions.drain(..user.sessions.len().saturating_sub(MAX_SESSIONS - 1));
-    user.sessions.push(TokenRecord::new(token, now_ms + IDLE_MS));
+    user.sessions.push_mut(TokenRecord::new(token, now_ms + IDLE_MS))
 }
 
 /// The user with a later idle timeout for this session. `None` if the session has ended, or would gain too little.

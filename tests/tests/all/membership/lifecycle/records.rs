@@ -206,6 +206,8 @@ pub async fn set_tenant_settings(client: &Client) -> Result<()> {
         exemption_max_age_days: [("crm".into(), 30)].into(),
         company_name: Some("North, Inc.".into()),
         time_zone: Some("America/Chicago".into()),
+        ftc_account_number: Some("10000000-00001".into()),
+        ftc_expires_on: Some(dnc_tests::ordinary::days_ago(-300).to_string()),
         suspended: Some("unpaid".into()),
         // Only the default tenant has this setting, so the test sets it separately.
         require_tenant: None,

@@ -96,10 +96,10 @@ async fn a_webhook_is_failing_while_no_router_has_the_secret_key() {
     tokio::spawn(without_key.clone().run_dispatcher(CancellationToken::new()));
     let stalled = wait_until(&without_key, |status| status.state == "failing").await;
     assert!(started.elapsed() >= STALL_THRESHOLD && stalled.problem.contains("secret_key_file"), "{stalled:?}");
-    assert_eq!(without_key.list_all().await[0].1.problem_code, "no_router");
+    assert_eq!(without_key.list_all(None).await[0].1.problem_code, "no_router");
     tokio::spawn(with_key.run_dispatcher(CancellationToken::new()));
     wait_until(&without_key, |status| status.state == "active").await;
-    assert_eq!(without_key.list_all().await[0].1.problem_code, "");
+    assert_eq!(without_key.list_all(None).await[0].1.problem_code, "");
 }
 
 #[tokio::test(start_paused = true)]
@@ -115,7 +115,7 @@ async fn a_webhook_is_failing_while_its_delivery_cannot_start() {
     tokio::spawn(webhooks.clone().run_dispatcher(CancellationToken::new()));
     let stalled = wait_until(&webhooks, |status| status.state == "failing").await;
     assert!(started.elapsed() >= STALL_THRESHOLD && stalled.problem.contains("cannot start"), "{stalled:?}");
-    assert_eq!(webhooks.list_all().await[0].1.problem_code, "cannot_start");
+    assert_eq!(webhooks.list_all(None).await[0].1.problem_code, "cannot_start");
     assert_eq!(shared_values::compare_and_swap(&cluster, parked, 1, &Vec::<bool>::new()).await, Ok(true));
     wait_until(&webhooks, |status| status.state == "active").await;
 }
@@ -131,11 +131,11 @@ async fn webhook_is_paused_after_failing_for_a_day() {
     let mut deliveries = Deliveries::default();
     deliveries.progress.insert(webhook.id, DeliveryProgress { failing, ..DeliveryProgress::default() });
     assert_eq!(shared_values::compare_and_swap(&cluster, SharedValueName::Deliveries, 0, &deliveries).await, Ok(true));
-    assert_eq!(webhooks.list_all().await[0].1.problem_code, "delivery_failed");
+    assert_eq!(webhooks.list_all(None).await[0].1.problem_code, "delivery_failed");
     tokio::spawn(webhooks.clone().run_dispatcher(CancellationToken::new()));
     publish(&fake, DEFAULT_TENANT_ID, 201, 0..1);
     wait_until(&webhooks, |status| status.state == "paused").await;
-    assert_eq!(webhooks.list_all().await[0].1.problem_code, "gave_up");
+    assert_eq!(webhooks.list_all(None).await[0].1.problem_code, "gave_up");
 }
 
 #[tokio::test]

@@ -1,18 +1,24 @@
 //! An undo log for the view (the registries, tenants and rules that determine verdicts), so that a call reported later
 //! is evaluated against the lists and settings in effect when it was made.
 //!
-//! The history is limited by size, not by age. When it is full, the oldest step of the owner that uses the most space
-//! is evicted.
+//! The history is limited by size, not by age. When it is full, the oldest step of the owner that is furthest beyond
+//! its [allowance](super::allowance) is evicted.
 //!
 //! A tenant's *terms* are its list subscriptions and coverage requirements.
+
+mod steps;
+mod tenant_undo;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::steps::HistorySteps;
+pub use self::tenant_undo::TenantUndo;
 use super::Catalog;
 use crate::base::ids::{RegistryId, RequestId, ShardId, TenantId, VersionId};
+use crate::base::release::LEVEL_7;
 use crate::base::shared_map::{Difference, SharedMap};
 use crate::catalog::tenant::{DEFAULT_TENANT_ID, ListTerms, Tenant, TenantOptions, Tenants};
 use crate::catalog::view::View;
@@ -21,7 +27,13 @@ use crate::policy::ImportedLaw;
 use crate::registry::rule::Rule;
 use crate::registry::{CoverageUnion, Registry, Settings};
 
-/// The maximum encoded size of all steps. Part of the state machine: every voter must use the same value.
+/// The encoded size of the steps that are never evicted: those of one tenant, and those that affect all. These sizes are
+/// part of the state machine, so every voter must use the same ones.
+const TENANT_BYTES: u64 = 8 << 10;
+const CLUSTER_BYTES: u64 = 1 << 20;
+/// The size of all steps beyond those.
+const POOL_BYTES: u64 = 4 << 20;
+/// The size of all steps below feature level 7.
 const MAX_BYTES: u64 = 1 << 20;
 /// The maximum clock skew between routers. A timestamp further in the future came from a wrong clock.
 pub const MAX_SKEW_MS: u64 = 300_000;
@@ -33,9 +45,8 @@ pub struct History {
     /// The earliest time whose view can be rebuilt, in Unix milliseconds. `None` if the history has not started.
     pub since_ms: Option<u64>,
     /// A later start time for each tenant that has had a step evicted.
-    pub tenants_since_ms: BTreeMap<TenantId, u64>,
-    /// Keyed by the revision that the change created.
-    pub steps: SharedMap<u64, Arc<HistoryStep>>,
+    pub tenants_since_ms: SharedMap<TenantId, u64>,
+    pub steps: HistorySteps,
 }
 
 /// One change of the view.
@@ -72,6 +83,8 @@ pub enum PreviousValue {
     UnconfirmedShards(BTreeSet<ShardId>),
     /// Needs feature level 7.
     Law(Option<ImportedLaw>),
+    /// Replaces `Tenant` from feature level 7.
+    TenantParts(TenantId, Box<TenantUndo>),
 }
 
 /// The parts of a catalog that a view is built from.
@@ -110,7 +123,7 @@ pub struct Timeline {
 impl History {
     /// Whether there is nothing to store.
     pub fn is_empty(&self) -> bool {
-        self.since_ms.is_none() && self.steps.is_empty()
+        self.since_ms.is_none() && self.steps.by_revision().is_empty()
     }
 
     /// Clears the history and starts it again at `now_ms`. `None` leaves it unstarted.
@@ -126,7 +139,7 @@ impl History {
     /// The changes that affect a tenant.
     pub fn timeline(&self, tenant: TenantId) -> Timeline {
         let tenant_since = self.tenants_since_ms.get(&tenant).copied().unwrap_or(0);
-        let steps = self.steps.values().filter(|step| step.affects(tenant));
+        let steps = self.steps.affecting(tenant).into_iter();
         Timeline {
             since_ms: self.since_ms.map(|since| since.max(tenant_since)),
             steps: steps.map(|step| (step.at_ms, step.revision)).collect(),
@@ -134,19 +147,20 @@ impl History {
     }
 
     fn latest_ms(&self) -> u64 {
-        self.steps.values().last().map(|step| step.at_ms).max(self.since_ms).unwrap_or(0)
+        self.steps.by_revision().last().map(|step| step.at_ms).max(self.since_ms).unwrap_or(0)
     }
 
-    fn push(&mut self, step: HistoryStep) {
-        self.steps.insert(step.revision, Arc::new(step));
-        let mut used: BTreeMap<Option<TenantId>, u64> = BTreeMap::new();
-        self.steps.values().for_each(|step| *used.entry(step.tenant).or_default() += step.bytes);
-        while used.values().sum::<u64>() > MAX_BYTES
-            && let Some((owner, bytes)) = used.iter_mut().max_by_key(|(_, bytes)| **bytes)
+    fn push(&mut self, step: HistoryStep, level: u32) {
+        let excess = |(owner, bytes): (Option<TenantId>, u64)| match owner {
+            _ if level < LEVEL_7 => bytes,
+            Some(_) => bytes.saturating_sub(TENANT_BYTES),
+            None => bytes.saturating_sub(CLUSTER_BYTES),
+        };
+        self.steps.insert(Arc::new(step));
+        while self.steps.sizes().map(excess).sum::<u64>() > if level < LEVEL_7 { MAX_BYTES } else { POOL_BYTES }
+            && let Some((owner, _)) = self.steps.sizes().max_by_key(|size| excess(*size))
+            && let Some(oldest) = self.steps.remove_oldest(owner)
         {
-            let Some(oldest) = self.steps.values().find(|step| step.tenant == *owner).cloned() else { break };
-            *bytes -= oldest.bytes;
-            self.steps.remove(&oldest.revision);
             match oldest.tenant {
                 Some(tenant) => drop(self.tenants_since_ms.insert(tenant, oldest.at_ms)),
                 None => self.since_ms = self.since_ms.max(Some(oldest.at_ms)),
@@ -188,7 +202,7 @@ impl ViewParts {
     }
 
     fn replaced_in(&self, current: &Catalog) -> Vec<PreviousValue> {
-        let mut previous = Vec::new();
+        let (mut previous, has_level_7) = (Vec::new(), current.level >= LEVEL_7);
         for (&id, new) in &current.registries {
             let Some(old) = self.registries.get(&id) else {
                 previous.push(PreviousValue::NoRegistry(id));
@@ -206,13 +220,15 @@ impl ViewParts {
             previous.extend((new.retired && !old.retired).then_some(PreviousValue::NotRetired(id)));
         }
         for Difference { key, before, after: current } in current.tenants.by_id().differences(self.tenants.by_id()) {
-            let verdict_inputs = |tenant: &Arc<Tenant>| (tenant.terms.clone(), tenant.options.clone());
-            match before.map(verdict_inputs) {
+            match before.zip(current) {
                 None => previous.push(PreviousValue::NoTenant(*key)),
-                Some(old) if Some(&old) != current.map(verdict_inputs).as_ref() => {
-                    previous.push(PreviousValue::Tenant(*key, Box::new(old)))
+                Some((old, new)) if (&old.terms, &old.options) == (&new.terms, &new.options) => {}
+                Some((old, new)) if has_level_7 => {
+                    previous.push(PreviousValue::TenantParts(*key, Box::new(TenantUndo::new(old, new))))
                 }
-                Some(_) => {}
+                Some((old, _)) => {
+                    previous.push(PreviousValue::Tenant(*key, Box::new((old.terms.clone(), old.options.clone()))))
+                }
             }
             if let Some((old, _)) = before.zip(current).filter(|(old, new)| old.law_tables != new.law_tables) {
                 previous.push(PreviousValue::Law(old.law_tables.active.clone()));
@@ -244,17 +260,21 @@ impl Catalog {
         let [old, new] = [&before.tenants, &self.tenants]
             .map(|tenants| tenants.get(&DEFAULT_TENANT_ID).map(|tenant| &tenant.options.global_rules));
         let (tenant, before) = (tenant.filter(|_| old == new), before.replaced_in(self));
+        let tenant = match before[..] {
+            [PreviousValue::NoTenant(new)] if self.level >= LEVEL_7 => Some(new),
+            _ => tenant,
+        };
         if !before.is_empty() {
             let at_ms = now_ms.max(self.history.latest_ms());
             let step = HistoryStep { revision: self.revision, at_ms, tenant, bytes: 0, before };
-            self.history.push(HistoryStep { bytes: codec::encode(&step).len() as u64, ..step });
+            self.history.push(HistoryStep { bytes: codec::encode(&step).len() as u64, ..step }, self.level);
         }
     }
 
     /// The retained list versions that a tenant's checks may have used in `epoch` or later.
     pub fn versions_since(&self, tenant: TenantId, epoch: Epoch) -> Vec<(RegistryId, VersionId)> {
-        let replaced =
-            self.history.steps.values().filter(|step| step.revision >= epoch.0).flat_map(|step| &step.before);
+        let steps = self.history.steps.affecting(tenant).into_iter();
+        let replaced = steps.filter(|step| step.revision >= epoch.0).flat_map(|step| &step.before);
         let earlier = replaced
             .filter_map(|entry| if let PreviousValue::Active(id, old) = entry { Some((*id, (*old)?)) } else { None });
         let active = self.registries.values().filter_map(|registry| Some((registry.id, registry.active?)));
@@ -278,9 +298,9 @@ impl Catalog {
         };
         let mut covered: BTreeMap<RegistryId, CoverageUnion> =
             self.registries.iter().map(|(id, registry)| (*id, registry.ever_covered())).collect();
-        let (mut restore_unconfirmed, steps) = (self.is_restore_unconfirmed(), self.history.steps.values());
+        let (mut restore_unconfirmed, steps) = (self.is_restore_unconfirmed(), self.history.steps.affecting(tenant));
         let mut unconfirmed_shards = self.recoveries.unconfirmed_shards();
-        let later: Vec<_> = steps.filter(|step| step.revision >= epoch.0 && step.affects(tenant)).collect();
+        let later: Vec<_> = steps.into_iter().filter(|step| step.revision >= epoch.0).collect();
         for replaced in later.into_iter().rev().flat_map(|step| &step.before).cloned() {
             let mut restore = |id, change: &dyn Fn(&mut Registry)| past.registries.get_mut(&id).map(change);
             match replaced {
@@ -295,6 +315,11 @@ impl Catalog {
                 PreviousValue::Tenant(id, old) => {
                     if let Some(new) = past.tenants.get(&id).cloned() {
                         past.tenants.insert(Tenant { terms: old.0, options: old.1, ..Tenant::clone(&new) });
+                    }
+                }
+                PreviousValue::TenantParts(id, undo) => {
+                    if let Some(new) = past.tenants.get(&id).cloned() {
+                        past.tenants.insert(undo.apply(Tenant::clone(&new)));
                     }
                 }
                 PreviousValue::Law(active) => {
@@ -421,8 +446,43 @@ mod tests {
             apply_at(&mut catalog, at_ms, rule(1, busy, &"x".repeat(1_000)));
             apply_at(&mut catalog, at_ms, Change::RemoveRule { rule: RequestId(1) });
         }
-        assert!(catalog.history.steps.values().map(|step| step.bytes).sum::<u64>() <= MAX_BYTES);
+        assert!(catalog.history.steps.by_revision().values().map(|step| step.bytes).sum::<u64>() <= MAX_BYTES);
         assert!(catalog.history.timeline(busy).epoch(100).is_none() && view_at(&catalog, 10).is_some());
+    }
+
+    #[test]
+    fn a_month_of_daily_changes_stays_although_other_tenants_fill_the_history() {
+        let mut catalog = Catalog { level: LEVEL_7, ..catalog_with_history() };
+        let mut options = TenantOptions::default();
+        (0..65).for_each(|index| _ = options.campaigns.insert(&format!("campaign {index}")));
+        let mut views = Vec::new();
+        for day in 1..=36u64 {
+            let imported_on = jiff::civil::date(2027, 1, 1).saturating_add(jiff::Span::new().days(day as i64));
+            let source = crate::catalog::tenant::ExemptionSource { max_age_days: 3, imported_on };
+            options.exemption_sources.insert("crm".into(), source);
+            match day {
+                10 => options.campaigns.remove("campaign 3"),
+                20 => options.company_name = "Acme".into(),
+                _ => {}
+            }
+            let patch = SettingsPatch { options: Some(options.clone()), ..SettingsPatch::new(DEFAULT_TENANT_ID, None) };
+            apply_at(&mut catalog, day * 100, Change::PatchTenant(patch.into()));
+            views.push((day * 100, options.clone()));
+        }
+        for index in 0..600 {
+            let name = format!("busy-{index}");
+            apply_at(&mut catalog, 5_000, Change::CreateTenant { name: name.clone(), terms: ListTerms::default() });
+            let busy = catalog.tenant_named(&name).expect("created").id;
+            for reason in ["x".repeat(20_000), String::new()] {
+                let patch = SettingsPatch { suspension: Some(reason), ..SettingsPatch::new(busy, None) };
+                apply_at(&mut catalog, 5_000, Change::PatchTenant(patch.into()));
+            }
+        }
+        assert!(!catalog.history.tenants_since_ms.is_empty());
+        for (at_ms, options) in views {
+            let view = view_at(&catalog, at_ms).expect("within the history");
+            assert_eq!(view.tenant(DEFAULT_TENANT_ID).map(|tenant| &tenant.options), Some(&options), "at {at_ms}");
+        }
     }
 
     #[test]
