@@ -45,11 +45,11 @@ class Client:
 def add_tenant(index: int) -> str:
     """Returns its key."""
     name = f"seller-{index}"
-    Client().send("POST /dnc/tenants", {"name": name, "holds": {"everything": True}})
+    Client().send("POST /dnc/tenants", {"name": name, "holds": "everything"})
     client = Client(name)
     for number in range(3):
         client.send("POST /dnc/users", {"name": f"user-{number}@{name}.example", "role": "compliance"})
-        client.send(f"PUT /dnc/layouts/crm-{number}", {"kind": "leads", "header_row": 1, "columns": COLUMNS})
+        client.send(f"PUT /dnc/layouts/crm-{number}", {"layout": {"kind": "leads", "header_row": 1, "columns": COLUMNS}})
     client.send("POST /dnc/webhooks", {"name": "texts", "provider": "bandwidth", "secret": "user:" + "s" * 32})
     client.send("POST /dnc/webhooks", {"name": "crm", "url": "http://127.0.0.1:9/events"})
     return str(client.send("POST /dnc/keys", {"name": "dialer", "role": "telephony"})["secret"])
@@ -90,7 +90,7 @@ def measure(size: int, key: str) -> str:
     before = backup_bytes()
     change()
     logged = backup_bytes() - before
-    subprocess.run([DNC, "backup", "create"], capture_output=True, check=True)
+    subprocess.run([DNC, "backup", "create", BACKUPS.as_uri()], capture_output=True, check=True)
     full = backup_bytes() - before - logged
 
     cpu, written = cpu_seconds(), counter("io", "wchar")

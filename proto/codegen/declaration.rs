@@ -182,8 +182,12 @@ impl Operation {
 
     /// The expression for a generated handler's tenant, if the operation takes one. It has the type `Result<TenantId>`.
     pub fn tenant(&self) -> Option<String> {
-        let cluster_wide =
-            self.options.text("cluster_wide_if").map(|field| format!("call.tenant_or_all(request.r#{field})"));
+        let cluster_wide = self.options.text("cluster_wide_if").map(|path| match path.split_once('.') {
+            Some((outer, field)) => {
+                format!("call.tenant_or_all(request.{outer}.as_ref().is_some_and(|it| it.{field}))")
+            }
+            None => format!("call.tenant_or_all(request.r#{path})"),
+        });
         self.takes_tenant().then(|| cluster_wide.unwrap_or("call.tenant()".into()))
     }
 

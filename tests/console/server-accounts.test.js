@@ -84,10 +84,15 @@ test('accounts on a server that faces the internet', async (t) => {
     const token = await join('pat', 'acme');
     const invite = (existing) => admin('POST /dnc/users', { name: 'pat', role: 'admin', existing }, 'bolt');
     assert.equal(codeOf(await invite(true)), 'user_in_other_tenant');
+    for (const route of ['POST /dnc/users/pat/reset', 'POST /dnc/users/pat/delete'])
+      assert.equal(codeOf(await admin(route, {}, 'bolt')), 'user_in_other_tenant');
     assert.ok(await works(token));
+    await admin('DELETE /dnc/users/pat');
+    assert.equal(codeOf(await admin('POST /dnc/users/pat/reset', {})), 'user_disabled');
     await server.command('user', 'delete', 'pat');
     assert.equal(await works(token), false);
-    assert.equal((await invite(false)).user.tenant, 'bolt');
+    const { user, link, url } = await invite(false);
+    assert.deepEqual([user.tenant, url], ['bolt', variables.DNC_URL + link]);
   });
 
   await t.test("an admin's reset ends a stolen password and second factor", async () => {
@@ -108,7 +113,7 @@ test('accounts on a server that faces the internet', async (t) => {
     const before = await join('careful', 'acme');
     const { app, spares } = await enroll('careful');
     assert.equal(await works(before), false);
-    assert.equal(codeOf(await signIn('careful')), 'code_required');
+    for (let count = 0; count < 12; count++) assert.equal(codeOf(await signIn('careful')), 'code_required');
     for (const code of [app(), spares[0]]) {
       assert.deepEqual(
         [codeOf(await signIn('careful', { code })), codeOf(await signIn('careful', { code }))],
@@ -192,6 +197,7 @@ test('accounts on a server that faces the internet', async (t) => {
     assert.equal(user.sign_ins.at(-1).address, '198.51.100.8');
     assert.equal(user.last_sign_in_at, user.sign_ins.at(-1).started_at);
 
+    await admin('PATCH /dnc/settings', { require_tenant: true });
     await server.fetch('/api/v1/cluster/server/recovery-file', {
       method: 'POST',
       headers: { 'x-api-key': server.adminKey },
@@ -201,6 +207,7 @@ test('accounts on a server that faces the internet', async (t) => {
       return found.length && found;
     });
     assert.deepEqual([download.key_kind, download.client_address], ['admin_key', '127.0.0.1']);
+    assert.equal((await records('sign_in_policy_set', 'bolt'))[0].details.require_second_factor, 'true');
     const failures = await records('sign_in_failed', 'cove');
     assert.deepEqual(
       failures.map((it) => [it.details.user, it.client_address]),

@@ -86,6 +86,7 @@ test('a server behind a proxy', async (t) => {
   const syncAgain = () => synced('POST', '/dnc/registries/federal/sync');
 
   await t.test('does not retry a rejected FTC login', async () => {
+    await assert.rejects(connect({ ...LOGIN, password: 'two\nlines' }), /control character/);
     assert.match((await connect({ ...LOGIN, password: 'wrong' })).message, /LoginFailed/);
     assert.equal((await syncAgain()).status, 'failed');
     assert.deepEqual(ftc.calls, ['Login']);

@@ -1,6 +1,9 @@
 // A platform with many tenants on `dnc server`: defaults, FTC subscriptions, closing, usage, and a restore.
 
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { request } from 'node:http';
+import { json } from 'node:stream/consumers';
 import { test } from 'node:test';
 
 import { fill, go, launch, press, rowOf, sees, visit } from './support/browser.js';
@@ -12,7 +15,7 @@ const TENANTS = 120;
 test('a platform on one server', async (t) => {
   const server = await Server.launch(t, { behindProxy: true });
   await server.send('', 'POST /setup', { token: server.setupLink.split('/').pop(), name: 'first', password: PASSWORD });
-  const admin = (...request) => server.send(server.adminKey, ...request);
+  const admin = (...args) => server.send(server.adminKey, ...args);
   const modes = async (tenant) => {
     const { hours, state_rules: rules } = await admin('GET /dnc/policies', undefined, tenant);
     return [hours, rules];
@@ -36,6 +39,7 @@ test('a platform on one server', async (t) => {
     );
     await server.command('policy', 'set', '--hours', 'off', '--state-rules', 'report', '--all-tenants');
     for (const tenant of ['default', 'acme', 'bolt']) assert.deepEqual(await modes(tenant), ['off', 'report']);
+    assert.equal((await admin('PATCH /dnc/tenants', { policies: { hours: 'report' } }, 'acme')).status, 400);
     const own = await keyOf('bolt', 'admin');
     assert.equal((await server.send(own, 'PATCH /dnc/tenants', { policies: { hours: 'report' } })).status, 403);
   });
@@ -88,7 +92,18 @@ test('a platform on one server', async (t) => {
     await server.command('tenant', 'close', 'acme', '--yes');
     assert.deepEqual(counts(await usage()), [0, 0, 0, 1, true]);
     assert.equal((await server.send(dialer, 'GET /dnc/check/2015550123')).status, 401);
+    const { secret: operator } = await admin('POST /dnc/keys', { name: 'ops', role: 'operator', whole_cluster: true });
+    assert.equal((await server.send(operator, 'PATCH /dnc/settings', { suspended: '' }, 'acme')).status, 403);
     assert.match(await server.command('suppress', 'export', '--tenant', 'acme'), /2015550123/);
+  });
+
+  await t.test('an upload that declares too many bytes is rejected before they arrive', async () => {
+    const headers = { 'x-api-key': server.adminKey, 'content-type': 'text/csv', 'content-length': 3 * 2 ** 30 };
+    const upload = request(`${server.url}/api/v1/dnc/scrub`, { method: 'POST', headers });
+    upload.flushHeaders();
+    const [response] = await once(upload, 'response');
+    assert.equal((await json(response)).reason, 'file_too_large');
+    upload.destroy();
   });
 
   const name = (index) => `seller-${String(index).padStart(3, '0')}`;
@@ -113,7 +128,7 @@ test('a platform on one server', async (t) => {
     await server.backedUp();
     await admin('POST /dnc/users', { name: 'gone', role: 'reader' }, name(1));
     const [kept, revoked] = [await keyOf(name(1), 'reader'), await keyOf(name(2), 'reader')];
-    await server.command('backup', 'create');
+    assert.doesNotMatch(await server.command('backup', 'create', `file://${server.folder}/data/backups`), /error/);
     await admin('POST /dnc/users/gone/delete', {});
     await admin(`POST /dnc/tenants/${name(2)}/close`, {});
     await admin('PATCH /dnc/policies', { consent: 'enforce' }, name(3));
@@ -131,6 +146,8 @@ test('a platform on one server', async (t) => {
     assert.equal((await restored.api('GET', '/dnc/tenants')).tenants.length, TENANTS + 3);
     assert.equal((await restored.send(restored.adminKey, 'GET /dnc/policies', undefined, name(3))).consent, 'enforce');
     const statusOf = async (key) => (await restored.send(key, 'GET /dnc/settings')).status;
-    assert.deepEqual([await statusOf(kept), await statusOf(revoked)], [200, 401]);
+    // Until the restore is confirmed, a rejected key gets 503.
+    assert.deepEqual([await statusOf(kept), await statusOf(revoked)], [200, 503]);
+    assert.ok((await restored.api('GET', `/dnc/tenants/${name(2)}`)).closed);
   });
 });

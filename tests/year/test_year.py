@@ -84,6 +84,10 @@ def morning(office, day):
     office.take_leads(day - timedelta(1))
     office.server.finish_background_work()
     office.publish_federal_lists(day)
+    if day.day == 1 and day.month % 3 == 1:
+        # From noon UTC, dnc rightly warns about last quarter's lists.
+        office.server.skip_to(at(day, time(5)))
+        office.import_state_lists()
     office.server.skip_to(at(day, time(6)))
     if not office.server.processes.is_started("server"):
         office.server.start()
@@ -92,8 +96,6 @@ def morning(office, day):
     office.import_crm_exports("--replace")
     if day.weekday() == MONDAY:
         office.import_call_log()
-    if day.day == 1 and day.month % 3 == 1:
-        office.import_state_lists()
     if day.day == REASSIGNED_QUERY_DAY:
         office.import_reassigned_answers()
     if day.weekday() == MONDAY and 1 < day.day <= 8:

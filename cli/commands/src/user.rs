@@ -34,7 +34,7 @@ enum UserCommand {
         #[command(flatten)]
         client_args: ClientArgs,
     },
-    /// End a user's password, second factor and sessions, and create a link with which the user sets a new password.
+    /// End a user's password, second factor, email address and sessions, and create a link with which the user sets a new password.
     Reset {
         /// The user's name.
         name: String,
@@ -112,7 +112,7 @@ pub fn run(args: UserArgs) -> crate::CommandFuture {
             }
             UserCommand::Delete { name, client_args } => {
                 let send = async |client: &Client| client.delete_user(v1::DeleteUserRequest { name }).await;
-                let print = |user: &v1::User| output::line(format_args!("deleted {}", user.name));
+                let print = |user: &v1::User| output::line(format_args!("deleted {} from {}", user.name, scope(user)));
                 call_and_print(&client_args, "failed to delete the user", send, print).await?;
             }
             UserCommand::Policy(args) => policy(args).await?,
@@ -165,10 +165,20 @@ fn role_name(role: RoleArg) -> String {
     role.to_possible_value().expect("clap skips no role").get_name().into()
 }
 
-fn print_invitation(v1::Invitation { user, link, expires_at, mailed_to, mail_problem }: &v1::Invitation) -> Result<()> {
-    output::line(format_args!("append this to the console's address; it works once, until {expires_at}:\n{link}"))?;
-    if let Some(v1::User { name, role, tenant, .. }) = user {
-        let scope = if tenant.is_empty() { "all tenants".into() } else { format!("the tenant {tenant}") };
+fn scope(v1::User { tenant, .. }: &v1::User) -> String {
+    if tenant.is_empty() { "all tenants".into() } else { format!("the tenant {tenant}") }
+}
+
+fn print_invitation(invitation: &v1::Invitation) -> Result<()> {
+    let v1::Invitation { user, link, url, expires_at, mailed_to, mail_problem } = invitation;
+    // Scripts expect the path alone.
+    if url.is_empty() || !std::io::IsTerminal::is_terminal(&std::io::stdout()) {
+        output::line(format_args!("append this to the console's address; it works once, until {expires_at}:\n{link}"))?;
+    } else {
+        output::line(format_args!("send this link; it works once, until {expires_at}:\n{url}"))?;
+    }
+    if let Some(user @ v1::User { name, role, .. }) = user {
+        let scope = scope(user);
         let mail = if mailed_to.is_empty() { "" } else { "; the link was also sent by email" };
         output::note(format_args!("{name} has the role {role} for {scope}{mail}"));
     }

@@ -55,7 +55,7 @@ pub fn render(receipt: &Receipt) -> String {
     for (title, counts) in [
         ("Blocked rows by reason", &receipt.blocked_by_reason),
         ("Blocked rows by list", &receipt.blocked_by_list),
-        ("Numbers in area codes without a list", &receipt.uncovered_area_codes),
+        ("Numbers in area codes without a list or subscription", &receipt.uncovered_area_codes),
     ] {
         page.add_section(title, counts.iter().map(|(name, count)| (name, count.to_string())));
     }

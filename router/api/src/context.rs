@@ -34,7 +34,7 @@ pub struct Settings {
     pub authentication: AuthMode,
     /// The other sites whose pages may use the REST API.
     pub allowed_origins: Vec<Origin>,
-    /// Whether browsers are told to use only HTTPS.
+    /// Whether responses have the `Strict-Transport-Security` header.
     pub sends_hsts: bool,
     /// The time limit of a check.
     pub check_timeout: Duration,

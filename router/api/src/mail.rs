@@ -3,7 +3,9 @@
 use futures::future::BoxFuture;
 
 pub trait Mailer: Send + Sync {
-    /// The address that links in a message start with. `None` unless email is set up.
+    fn is_set_up(&self) -> bool;
+
+    /// The address that links start with, if it is known.
     fn console_url(&self) -> Option<String>;
 
     /// The error is a sentence for an admin.

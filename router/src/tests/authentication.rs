@@ -197,7 +197,10 @@ async fn clients(fake: &FakeCluster) -> Vec<TestClient> {
 fn expected_outcome(endpoint: &Declaration, client: &TestClient) -> AuthOutcome {
     let Some(access) = dnc_pipeline::required_access(endpoint) else { return AuthOutcome::Admitted };
     let Some((role, is_cluster_wide)) = client.role_and_cluster_wide else { return AuthOutcome::Unauthenticated };
-    let has_permission = role.permissions().contains(&access.permission);
+    // These also need an admin. A REST route with a body rejects the empty one before it finds that out.
+    let needs_admin =
+        ["/tenants/{name}/close", "/CloseTenant", "/PatchSignInPolicy"].iter().any(|end| endpoint.path.ends_with(end));
+    let has_permission = role.permissions().contains(&access.permission) && (role == Role::Admin || !needs_admin);
     let is_in_scope = is_cluster_wide || access.scope == dnc_core::catalog::access::AccessScope::Tenant;
     if has_permission && is_in_scope && client.tenant.is_none() {
         AuthOutcome::Admitted

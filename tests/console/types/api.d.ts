@@ -693,6 +693,7 @@ declare namespace Api {
     link: string;
     mail_problem?: string;
     mailed_to?: string;
+    url?: string;
     user?: User | null;
   }
   interface Webhook {

@@ -35,7 +35,7 @@ fn print_receipt_text(receipt: &Receipt, out: &Path) -> Result<()> {
         ("blocked", Some(thousands(receipt.rows.blocked))),
         ("reasons", reasons),
         ("blocked by", largest_counts(&receipt.blocked_by_list)),
-        ("area codes without a list", largest_counts(&receipt.uncovered_area_codes)),
+        ("area codes not covered", largest_counts(&receipt.uncovered_area_codes)),
         ("numbers blanked", nonzero(receipt.numbers_blanked)),
         ("formulas escaped", nonzero(receipt.formulas_escaped)),
         ("phone columns", Some(columns.collect::<Vec<_>>().join("; "))),

@@ -438,8 +438,8 @@ mod tests {
     }
 
     #[test]
-    fn busy_tenant_evicts_only_its_own_steps() {
-        let mut catalog = catalog_with_history();
+    fn below_level_7_a_busy_tenant_evicts_only_its_own_steps() {
+        let mut catalog = Catalog { level: LEVEL_7 - 1, ..catalog_with_history() };
         apply_at(&mut catalog, 20, Change::CreateTenant { name: "busy".into(), terms: ListTerms::default() });
         let busy = catalog.tenant_named("busy").expect("created").id;
         for at_ms in 100..1_200 {

@@ -115,7 +115,7 @@ pub enum TenantError {
     /// Reference: The tenant is suspended, and can only record opt-outs, revocations, reassigned numbers and calls;
     /// contact the cluster's administrator.
     #[error(
-        "this tenant is suspended and can only record opt-outs, revocations and calls; contact the cluster's administrator"
+        "this tenant is suspended or closed, and can at most record opt-outs, revocations and calls; contact the cluster's administrator"
     )]
     #[failure(kind = Forbidden, code = "tenant_suspended")]
     Suspended,

@@ -51,6 +51,7 @@ pub(crate) struct TicketData {
     tenant_name: Option<HeaderValue>,
     /// There are several tenants, and the request is for the default one only because it names none.
     is_defaulted: AtomicBool,
+    is_tenant_named: bool,
     account: Account,
     is_check: bool,
     memory: Mutex<Option<Permit>>,
@@ -113,6 +114,7 @@ impl Ticket {
             check_timeout: time_budget(head.timeout, stages.limits.deadline),
             omits_reports,
             is_defaulted: AtomicBool::new(is_for_tenant && requested.is_none() && snapshot.catalog.tenants.len() > 1),
+            is_tenant_named: requested.is_some(),
             is_check: endpoint.weight == Weight::Check,
             memory: Mutex::default(),
             memory_owner: OnceLock::new(),
@@ -140,6 +142,11 @@ impl Ticket {
     /// Like [`Self::tenant`], for a request that concerns no single tenant and so need not name one.
     pub fn tenant_or_default(&self) -> Result<TenantId, TenantError> {
         self.0.tenant.or_else(|error| if error == TenantError::Missing { Ok(DEFAULT_TENANT_ID) } else { Err(error) })
+    }
+
+    /// The tenant that the request or its key names, also for an endpoint that needs none.
+    pub fn named_tenant(&self) -> Result<Option<TenantId>, TenantError> {
+        self.0.is_tenant_named.then_some(self.0.tenant).transpose()
     }
 
     /// The name of the tenant for the response, and whether the request fell back to it in a cluster with several

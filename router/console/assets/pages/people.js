@@ -114,7 +114,7 @@ export default function people(page) {
     change.ask(
       {
         title: `Reset the password of ${name}?`,
-        text: 'The old password and second factor stop working immediately. You get a link for a new password.',
+        text: 'The old password, second factor and email address stop working immediately. You get a link for a new password.',
         action: 'Reset',
         danger: true,
       },

@@ -73,10 +73,12 @@ fn validate(
         return policies.as_ref().map(drop).ok_or_else(empty);
     };
     let of_one_company = [&settings.company_name, &settings.ftc_account_number, &settings.ftc_expires_on];
-    if settings.edition > 0 || settings.require_tenant.is_some() || of_one_company.iter().any(|value| value.is_some()) {
+    let describes_company = of_one_company.iter().any(|value| value.is_some())
+        || !(settings.add_brands.is_empty() && settings.add_campaigns.is_empty());
+    if settings.edition > 0 || settings.require_tenant.is_some() || describes_company {
         return conflict(
             "settings",
-            "edition, require_tenant, company_name and the FTC subscription belong to one tenant",
+            "a company name, brand, campaign, FTC subscription, resource version or required tenant is for one tenant",
         );
     }
     patch::authorize(principal, settings)

@@ -68,7 +68,7 @@ pub enum Error {
     #[failure(kind = Forbidden, code = "permission_denied")]
     Denied(&'static str, #[source] AccessDeniedError),
     /// The key does not allow a change that can turn listed numbers CLEAR.
-    #[error("this change can turn listed numbers CLEAR, so it needs a cluster-wide key with dnc:write: {0}")]
+    #[error("this change can turn blocked numbers CLEAR, so it needs a cluster-wide key with dnc:write: {0}")]
     #[failure(kind = Forbidden, code = "permission_denied")]
     LooseningDenied(#[source] AccessDeniedError),
     /// Reference: The change shortens the audit retention and would destroy older records; confirm it with `shorten`.

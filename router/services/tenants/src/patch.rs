@@ -7,7 +7,7 @@
 use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::base::release::{LEVEL_6, LEVEL_7};
 use dnc_core::base::scope_name::DeclaredNames;
-use dnc_core::catalog::access::{Access, Principal};
+use dnc_core::catalog::access::{Access, Principal, Role};
 use dnc_core::catalog::audit::{RecordingMode, TenantAuditPolicy};
 use dnc_core::catalog::rollout::RolloutStage;
 use dnc_core::catalog::tenant::{DEFAULT_TENANT_ID, ExemptionSource, ListTerms, SettingsPatch, Tenant, TenantOptions};
@@ -55,6 +55,9 @@ pub fn build(
 ) -> Result<SettingsPatch, Error> {
     let mut patch =
         SettingsPatch::new(tenant.id, Some(if request.edition > 0 { request.edition } else { tenant.edition }));
+    if tenant.options.is_closed && request.suspended.is_some() {
+        principal.check_grant(Role::Admin, None).map_err(|error| Error::Denied("a closed tenant", error))?;
+    }
     // Remove retired registries from the baseline, so that dropping them does not count as loosening.
     let before = Tenant { terms: terms::parse(catalog, &tenant.terms, None, None)?, ..tenant.clone() };
     let mut new_terms = terms::parse(catalog, &before.terms, request.holds.as_ref(), request.requires.as_ref())?;

@@ -13,6 +13,8 @@ use dnc_tests::workload::{ClusterTarget, Workload, WorkloadConfig};
 
 /// How many checks must complete in each phase of the test.
 const CHECKS_PER_PHASE: usize = 500;
+/// Enough that routers transfer the catalog in the background.
+const LARGE_CATALOG_TENANTS: usize = 510;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn checks_and_suppressions_continue_without_meta_group() -> Result<()> {
@@ -70,6 +72,35 @@ async fn checks_and_suppressions_continue_without_meta_group() -> Result<()> {
     let router = cluster.router(1).await?;
     router.import(import_header("federal"), &[Upload::from(file)]).await?;
     ensure!(router.check(numbers::number(901, 100)).await? == Verdict::Listed);
+    cluster.passed()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_router_gets_a_large_catalog_from_the_nodes_and_is_not_clear_until_then() -> Result<()> {
+    let mut cluster = Cluster::start().await?;
+    let (number, other) = (numbers::number(901, 100), numbers::number(901, 101));
+    cluster.import(&[numbers::list_file(numbers::today(), 901, &[other])]).await?;
+    let (router, stale) = (cluster.router(0).await?, cluster.router(1).await?);
+    for index in 0..LARGE_CATALOG_TENANTS {
+        router.create_tenant(&format!("seller-{index}")).await?;
+    }
+    until(READY_TIMEOUT, "CLEAR", || async { Ok((stale.check(number).await? == Verdict::Clear).then_some(())) })
+        .await?;
+
+    cluster.routers[1].pause()?;
+    cluster.import(&[numbers::list_file(numbers::today(), 901, &[number, other])]).await?;
+    cluster.meta.iter_mut().try_for_each(dnc_tests::process::Process::kill9)?;
+    cluster.routers[1].resume()?;
+    let mut verdicts = Vec::new();
+    let deadline = std::time::Instant::now() + READY_TIMEOUT;
+    while verdicts.last() != Some(&Verdict::Listed) {
+        ensure!(std::time::Instant::now() < deadline, "the router did not get the new catalog");
+        verdicts.extend(stale.check(number).await.ok());
+    }
+    ensure!(!verdicts.contains(&Verdict::Clear), "the outdated catalog gave CLEAR");
+
+    cluster.routers[0].restart(READY_TIMEOUT).await?;
+    ensure!(cluster.router(0).await?.check(number).await? == Verdict::Listed);
     cluster.passed()
 }
 

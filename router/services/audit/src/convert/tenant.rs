@@ -30,7 +30,10 @@ pub(super) fn patch_outcome(patch: &SettingsPatch, catalog: &Catalog) -> RecordO
         "rollout",
         list(patch.rollout.iter().map(|(id, value)| format!("{}={}", name(id), stage(value))).collect()),
     );
-    outcome = patch.suspension.iter().fold(outcome, |outcome, reason| outcome.with("suspended", reason));
+    outcome = patch.suspension.iter().fold(outcome, |outcome, reason| match reason.as_str() {
+        "" => outcome.with("resumed", true),
+        _ => outcome.with("suspended", reason),
+    });
     let Some(options) = &patch.options else { return outcome };
     let sources = options.exemption_sources.iter();
     let sources = sources.map(|(name, source)| format!("{name}={}d from {}", source.max_age_days, source.imported_on));

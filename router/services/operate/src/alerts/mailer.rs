@@ -25,9 +25,13 @@ impl AccountMailer {
 }
 
 impl Mailer for AccountMailer {
+    fn is_set_up(&self) -> bool {
+        self.settings().is_some()
+    }
+
     fn console_url(&self) -> Option<String> {
-        let saved = self.settings()?.console_url;
-        Some(self.url.as_ref().unwrap_or(&saved).trim_end_matches('/').into())
+        let url = self.url.clone().or_else(|| Some(self.settings()?.console_url))?;
+        Some(url.trim_end_matches('/').into())
     }
 
     fn send(&self, address: String, subject: &'static str, text: String) -> BoxFuture<'static, Result<(), String>> {

@@ -124,7 +124,7 @@ impl Setup {
         let candidates = [
             (
                 self.is_link_open,
-                // Reference: The setup link still works, and makes whoever opens it an admin; use it, or let it expire.
+                // Reference: The setup link still works, and anyone who opens it becomes an admin; use it, or let it expire.
                 reason!("setup_link_open"),
                 "the setup link is open: anyone who can read the server's output can use it to become an admin",
                 "open the link and create the first admin, or wait: it expires an hour after it was printed",

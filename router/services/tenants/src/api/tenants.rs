@@ -1,8 +1,10 @@
 //! API handlers for tenants, their API keys, and their rollouts (the gradual enforcement of registries).
 
 use dnc_api::{Call, Result};
+use dnc_core::base::failure::InvalidField;
 use dnc_core::base::ids::TenantId;
 use dnc_core::base::release::LEVEL_7;
+use dnc_core::catalog::tenant::DEFAULT_TENANT_ID;
 use dnc_proto::v1;
 
 use crate::api::messages;
@@ -30,6 +32,10 @@ impl TenantsApi {
         call: &Call,
         request: v1::AllTenantsPatch,
     ) -> Result<v1::AllTenantsResult> {
+        if call.ticket.named_tenant()?.is_some_and(|tenant| tenant != DEFAULT_TENANT_ID) {
+            let problem = InvalidField::new("tenant", "cannot be named in a change of all tenants");
+            return Err(problem.with_code("conflicting_fields").into());
+        }
         Ok(self.tenants.patch_all(&call.principal()?, &request).await?)
     }
 

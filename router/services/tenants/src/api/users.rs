@@ -1,6 +1,7 @@
 //! API handlers for users, and for what they need to sign in.
 
 use dnc_api::{Call, Error, Result};
+use dnc_cluster::actor;
 use dnc_core::base::failure::FailureKind;
 use dnc_core::base::ids::TenantId;
 use dnc_core::base::release::LEVEL_7;
@@ -8,6 +9,7 @@ use dnc_core::catalog::access::{Role, SignInPolicy};
 use dnc_core::catalog::tenant::{DEFAULT_TENANT_ID, TenantOptions};
 use dnc_diagnostic::reason;
 use dnc_keyring::secrets::SecretError;
+use dnc_proof::facts::RecordOutcome;
 use dnc_proto::v1;
 
 use crate::{TenantsApi, users};
@@ -19,7 +21,7 @@ impl TenantsApi {
         tenant: TenantId,
         request: v1::InviteUserRequest,
     ) -> Result<v1::Invitation> {
-        let is_named = !call.ticket.tenant_name().is_some_and(|(_, is_defaulted)| is_defaulted);
+        let is_named = call.ticket.named_tenant()?.is_some();
         Ok(self.users.invite(&call.principal()?, (tenant, is_named), request).await?)
     }
 
@@ -32,14 +34,17 @@ impl TenantsApi {
     }
 
     pub(crate) async fn reset_user(&self, call: &Call, request: v1::ResetUserRequest) -> Result<v1::Invitation> {
+        check_named_tenant(call, &request.name)?;
         Ok(self.users.reset(&call.principal()?, &request.name).await?)
     }
 
     pub(crate) async fn update_user(&self, call: &Call, request: v1::UpdateUserRequest) -> Result<v1::User> {
+        check_named_tenant(call, &request.name)?;
         Ok(self.users.set_role(&call.principal()?, &request.name, &request.role).await?)
     }
 
     pub(crate) async fn delete_user(&self, call: &Call, request: v1::DeleteUserRequest) -> Result<v1::User> {
+        check_named_tenant(call, &request.name)?;
         Ok(self.users.delete(&call.principal()?, &request.name).await?)
     }
 
@@ -91,6 +96,18 @@ impl TenantsApi {
             Ok(())
         };
         self.tenants.edit_options(if cluster_wide { DEFAULT_TENANT_ID } else { tenant }, edit).await?;
-        self.get_sign_in_policy(call, tenant, v1::GetSignInPolicyRequest { cluster_wide }).await
+        let policy = self.get_sign_in_policy(call, tenant, v1::GetSignInPolicyRequest { cluster_wide }).await?;
+        let outcome = RecordOutcome::new("sign_in_policy_set")
+            .with("require_second_factor", policy.require_second_factor)
+            .with("disable_passwords", policy.disable_passwords);
+        call.pipeline.audit().record_action((!cluster_wide).then_some(tenant), &actor::current(), None, &outcome);
+        Ok(policy)
     }
+}
+
+/// A cluster-wide admin who names one tenant does not mean the user of another.
+fn check_named_tenant(call: &Call, name: &str) -> Result<()> {
+    let own = call.cluster.snapshot().catalog.keys.users.get(&name.to_ascii_lowercase()).and_then(|user| user.tenant);
+    let is_other = call.ticket.named_tenant()?.zip(own).is_some_and(|(named, own)| named != own);
+    if is_other && call.principal()?.tenant.is_none() { Err(users::Error::OtherTenant.into()) } else { Ok(()) }
 }

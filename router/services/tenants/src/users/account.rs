@@ -142,6 +142,10 @@ impl Users {
         event: UserEvent,
         change: &AccountChange<'_>,
     ) -> Result<User, Error> {
+        if let (Some(_), Some(password), "") = (&verified.second_factor, &verified.password, credentials.code) {
+            self.passwords.refund_attempt(&verified.name, credentials.browser, password);
+            return Err(Error::CodeRequired);
+        }
         let edit = |stored: Option<User>| {
             let mut user = stored.filter(|user| user.password == verified.password).ok_or(Error::WrongPassword)?;
             let event = match (self.use_code(&mut user, credentials.code)?, event) {

@@ -47,7 +47,9 @@ impl Users {
     }
 
     pub async fn reset(&self, principal: &Principal, name: &str) -> Result<v1::Invitation, Error> {
-        self.create_link(&name.to_ascii_lowercase(), &|stored| managed(principal, stored)).await
+        let enabled =
+            |stored| Some(managed(principal, stored)?).filter(|user| !user.is_disabled()).ok_or(Error::Disabled);
+        self.create_link(&name.to_ascii_lowercase(), &enabled).await
     }
 
     /// A link gives its holder the account, so it ends every credential that someone else may have.
@@ -77,9 +79,11 @@ impl Users {
             Some(Err(error)) => (String::new(), error.to_string()),
         };
         let expires_at = user.link.map(|link| format_rfc3339(link.expires_ms)).unwrap_or_default();
+        let link = format!("/#/welcome/{token}");
         Ok(v1::Invitation {
             user: Some(self.to_proto(&user)),
-            link: format!("/#/welcome/{token}"),
+            url: self.mailer.console_url().map(|url| url + &link).unwrap_or_default(),
+            link,
             expires_at,
             mailed_to,
             mail_problem,

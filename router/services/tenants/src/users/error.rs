@@ -15,8 +15,8 @@ pub enum Error {
     #[error("there is no user with this name")]
     #[failure(kind = NotFound, code = "user_not_found")]
     NotFound,
-    /// Reference: A user already has this name; choose another, or create a new link for that user.
-    #[error("this name is taken; choose another, or create a new link for that user")]
+    /// Reference: A user already has this name; choose another, or reset that user's password.
+    #[error("this name is taken; choose another, or reset that user's password")]
     #[failure(kind = Exists, code = "user_name_taken")]
     NameTaken,
     #[error("cannot invite a user with more permissions than your own: {0}")]
@@ -29,10 +29,14 @@ pub enum Error {
     #[error("this user is cluster-wide; invite the user as that again, or disable the user first to choose one tenant")]
     #[failure(kind = Precondition, code = "user_is_cluster_wide")]
     ClusterWide,
-    /// Reference: The user belongs to another tenant than the request names; delete the user first.
-    #[error("this user belongs to another tenant; to invite the name here, delete that user first")]
+    /// Reference: The user belongs to another tenant than the request names; to move a user, delete and invite the name.
+    #[error("this user belongs to another tenant than the one you named; to move a user, delete and invite the name")]
     #[failure(kind = Precondition, code = "user_in_other_tenant")]
     OtherTenant,
+    /// Reference: The user is disabled, and a reset does not change that; invite the user again.
+    #[error("this user is disabled; to enable the account, invite the user again as an existing one")]
+    #[failure(kind = Precondition, code = "user_disabled")]
+    Disabled,
     /// Reference: Users cannot disable, reset or delete themselves, or change their own role; ask another admin.
     #[error("you cannot disable, reset or delete yourself, or change your own role; ask another admin")]
     #[failure(kind = Precondition, code = "own_account")]

@@ -38,7 +38,7 @@ fn is_address(text: &str) -> bool {
 
 impl Users {
     pub fn can_mail(&self) -> bool {
-        self.cluster.snapshot().catalog.level >= LEVEL_7 && self.mailer.console_url().is_some()
+        self.cluster.snapshot().catalog.level >= LEVEL_7 && self.mailer.is_set_up()
     }
 
     /// `None` if there is nowhere to send it. Using the mailed link verifies the address.

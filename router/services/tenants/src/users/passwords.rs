@@ -36,6 +36,11 @@ pub fn device_token(stored: &PasswordHash) -> String {
     dnc_core::hex(&Sha256::new().chain_update(stored.salt).chain_update(stored.hash).finalize())
 }
 
+fn knows(browser: &Browser, stored: &PasswordHash) -> bool {
+    let token = device_token(stored);
+    browser.devices.iter().any(|device| constant_time_eq(token.as_bytes(), device.as_bytes()))
+}
+
 impl Passwords {
     pub fn new() -> Self {
         Self {
@@ -63,6 +68,11 @@ impl Passwords {
         self.by_name.spend((name, true))
     }
 
+    /// Returns the attempt of a correct password that only led to the question for a code.
+    pub fn refund_attempt(&self, name: &str, browser: &Browser, stored: &PasswordHash) {
+        self.by_name.refund((name, knows(browser, stored)));
+    }
+
     pub fn restore_attempts(&self, name: &str) {
         self.by_name.reset((name, false));
     }
@@ -76,9 +86,7 @@ impl Passwords {
     ) -> Result<(), Error> {
         InvalidField::check_len("password", password, MAX_BYTES)?;
         let (expected, password) = (stored.cloned().unwrap_or(TEMPLATE), password.to_owned());
-        let token = device_token(&expected);
-        let is_known = browser.devices.iter().any(|device| constant_time_eq(token.as_bytes(), device.as_bytes()))
-            && stored.is_some();
+        let is_known = knows(browser, &expected) && stored.is_some();
         let address = (!is_known).then(|| network(browser.address));
         address.map_or(Ok(()), |address| self.by_address.spend(address))?;
         let compute = async {

@@ -8,6 +8,8 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use dnc_cluster::shared_values;
+use dnc_core::base::release::{LEVEL_6, LEVEL_7};
+use dnc_core::catalog::Catalog;
 use dnc_core::shard::shared_value::SharedValueName;
 use dnc_optouts::suppress::Addition;
 use http::StatusCode;
@@ -77,6 +79,31 @@ async fn parking_overflow_keeps_delivering_and_triggers_a_resync() {
     webhooks.update(DEFAULT_TENANT_ID, retry).await.expect("updated");
     wait_until(&webhooks, |status| status.missed_events_at.is_empty() && status.parked == 0 && !status.resyncing).await;
     assert!(accepted.lock().iter().any(|body| body.contains("+12015550799") && body.contains("resync")));
+}
+
+#[tokio::test]
+async fn progress_from_feature_level_6_moves_to_its_page_and_repeats_no_event() {
+    let (fake, bodies) = (FakeCluster::at_latest_level(), Arc::new(Mutex::new(Vec::new())));
+    let set_level = |level| fake.set_catalog(Catalog { level, ..fake.snapshot().catalog.clone() });
+    let received = Arc::clone(&bodies);
+    let url = serve(move |body| {
+        received.lock().push(body);
+        (StatusCode::OK, String::new())
+    });
+    set_level(LEVEL_6);
+    let webhooks = loopback_webhooks(&fake);
+    let request = v1::CreateWebhookRequest { name: "out".into(), url: url.await, ..Default::default() };
+    webhooks.create(DEFAULT_TENANT_ID, request).await.expect("created");
+    for (count, level) in (1..).zip([LEVEL_6, LEVEL_7, LEVEL_7]) {
+        set_level(level);
+        publish(&fake, DEFAULT_TENANT_ID, 201, count..count + 1);
+        let stop = CancellationToken::new();
+        let dispatcher = tokio::spawn(webhooks.clone().run_dispatcher(stop.clone()));
+        wait_until(&webhooks, |status| status.delivered == u64::from(count)).await;
+        stop.cancel();
+        dispatcher.await.expect("stopped");
+        assert_eq!(bodies.lock().len(), count as usize);
+    }
 }
 
 /// Creates an outbound webhook without starting the dispatcher.
