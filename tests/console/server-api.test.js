@@ -124,7 +124,8 @@ test('a server behind a proxy', async (t) => {
       await statusOf(server.adminKey, 'POST /dnc/users', { name: 'first', role: 'admin', existing: true }),
       409,
     );
-    for (const key of [owner, operator]) {
+    assert.equal(await statusOf(owner, 'GET /dnc/users'), 401);
+    for (const key of [await join('owner', 'admin', 'acme', true), operator]) {
       assert.equal(await statusOf(key, 'POST /dnc/users', { name: 'x', role: 'admin', cluster_wide: true }), 403);
       assert.equal(await statusOf(key, 'POST /cluster/server/recovery-file'), 403);
       assert.equal(await statusOf(key, 'PUT /cluster/server/location', { location: server.folder }), 403);

@@ -143,6 +143,7 @@ test('a platform on one server', async (t) => {
       users.map((it) => it.name),
       ['first', 'new'],
     );
+    assert.deepEqual([users[1].state, users[1].link_expired], ['invited', true]);
     assert.equal((await restored.api('GET', '/dnc/tenants')).tenants.length, TENANTS + 3);
     assert.equal((await restored.send(restored.adminKey, 'GET /dnc/policies', undefined, name(3))).consent, 'enforce');
     const statusOf = async (key) => (await restored.send(key, 'GET /dnc/settings')).status;

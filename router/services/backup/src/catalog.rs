@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use dnc_core::base::release::LEVEL_5;
 use dnc_core::catalog::access::KeyRecord;
-use dnc_core::catalog::access::users::User;
+use dnc_core::catalog::access::users::{TokenRecord, User};
 use dnc_core::catalog::tenant::Tenant;
 use dnc_core::catalog::{Catalog, LastIds, RestorePart};
 use dnc_core::registry::rule::Rule;
@@ -83,12 +83,7 @@ impl CatalogBackup {
     pub fn from_catalog(catalog: &Catalog) -> Self {
         let keys = || ApiKeyBackup {
             hmac_keys: hmac_keys(catalog),
-            users: catalog
-                .keys
-                .users
-                .values()
-                .map(|user| User { link: None, sessions: Vec::new(), ..User::clone(user) })
-                .collect(),
+            users: catalog.keys.users.values().map(|user| without_tokens(user)).collect(),
             records: catalog.keys.all.values().map(|key| key.as_ref().clone()).collect(),
         };
         let unconfirmed = catalog.restored.as_ref().filter(|restored| restored.unconfirmed);
@@ -161,6 +156,12 @@ fn with_active_version_only(registry: &Registry) -> Registry {
     let sync =
         SyncState { lease: None, revisions: Default::default(), expiry: None, ..std::mem::take(&mut registry.sync) };
     Registry { previous: None, preloading: None, sync, ..registry }
+}
+
+/// A link or session may end after the backup. An invited user keeps an expired link, and so does not look disabled.
+fn without_tokens(user: &User) -> User {
+    let link = user.link.filter(|_| user.password.is_none()).map(|_| TokenRecord::new("", 0));
+    User { link, sessions: Vec::new(), ..user.clone() }
 }
 
 #[cfg(test)]
