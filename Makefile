@@ -32,7 +32,7 @@ SEED ?= 1
 MINUTES ?= 1
 SEEDS ?= 3
 
-.PHONY: help setup setup-ci areas debug build-tests build dist tools pgo demo test check test-cluster test-client-mocks test-first-run test-ftc lint-workflows test-upgrade test-upgrade-offline api-test client-test clients test-clients test-hours test-year test-integrations test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare bench-scrub flame instructions soak sim chaos chaos-smoke chaos-mutants fuzz nightly ci
+.PHONY: help setup setup-ci areas debug build-tests build dist tools pgo demo test check test-cluster test-client-mocks test-first-run test-ftc lint-workflows test-upgrade test-upgrade-offline api-test client-test clients test-clients test-hours test-year test-server test-integrations test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare bench-scrub flame instructions soak sim chaos chaos-smoke chaos-mutants fuzz nightly ci
 
 help:        ## list the targets
 	@grep -E '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/:.*## +/\t/' | expand -t 22
@@ -42,7 +42,7 @@ setup:       ## install the build dependencies (clang, libclang) and build Rocks
 	@tools/rocksdb.sh
 
 setup-ci:    ## install the system packages of all CI steps
-	@tools/setup.sh --tests --python --rules --console
+	@tools/setup.sh --tests --python --rules --console --server
 
 # Naming a test target turns on the features of dev-dependencies, so that the tests reuse this build.
 debug: setup ## build the unoptimized binary, for the demo and the tests
@@ -118,6 +118,10 @@ test-hours: $(BUILD_TESTED) ## compare the calling hours of 100,000 queries with
 test-year: DAYS = 365
 test-year: $(BUILD_TESTED) ## run a call center's routine on dnc server for a simulated year, against a model; use PROFILE=release. Option: DAYS=14
 	DNC=$(TESTED) DAYS=$(DAYS) "$$(tools/python.sh tests/hours/requirements.txt)" -m pytest -q -s -p no:cacheprovider tests/year
+
+test-server: $(BUILD_TESTED) ## test dnc server with a bucket, Pebble, nginx and Caddy, and its move to a cluster
+	@tools/setup.sh --server
+	DNC=$(TESTED) "$$(tools/python.sh tests/hours/requirements.txt)" -m pytest -q -p no:cacheprovider tests/server
 
 test-integrations: $(BUILD_TESTED) ## run the configurations of docs/integrations with Asterisk, Kamailio, nginx and Redis clients; needs Node.js 20
 	@tools/setup.sh --integrations

@@ -15,6 +15,7 @@
 #   --deb           the dpkg tools and cargo-deb (from crates.io, into the target directory), to build the Debian package
 #   --test-deb      mmdebstrap, systemd-nspawn and curl, to test the package
 #   --console       Chromium, for the console tests. Install Node.js 20 yourself: Debian 12's is too old
+#   --server        Pebble, nginx and Caddy, for the tests of `dnc server`
 #   --integrations  Kamailio, SIPp, nginx, curl, phpredis and Perl's libcurl binding. These tests also need Node.js 20
 set -euo pipefail
 # shellcheck source=tools/apt.sh
@@ -68,6 +69,12 @@ missing_packages() {
             php --ri redis >/dev/null 2>&1 || printf '%s\n' php-cli php-redis
             perl -MWWW::Curl::Easy -e 1 2>/dev/null || echo libwww-curl-perl
             has curl || echo curl
+            ;;
+        --server)
+            has pebble || echo pebble
+            has nginx || echo nginx
+            has caddy || echo caddy
+            has openssl || echo openssl
             ;;
         --count) has valgrind || echo valgrind ;;
         --trace) has strace || echo strace ;;

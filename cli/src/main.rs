@@ -7,6 +7,7 @@ mod admin;
 mod args;
 mod bench;
 mod cert;
+mod cluster_init;
 mod config;
 mod data_dir;
 mod dev;
@@ -31,7 +32,7 @@ use clap::FromArgMatches;
 use dnc_commands::{self as commands, connection, health, mistyped, output};
 use dnc_files::isolation;
 
-use self::args::{Args, AuditCommand, BackupCommand, Command};
+use self::args::{Args, AuditCommand, BackupCommand, ClusterCommand, Command};
 
 // Tests install a counting allocator instead (`dev/allocations.rs`).
 #[cfg(not(test))]
@@ -121,7 +122,8 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Decrypt(args) => args.run(),
         Command::Erase(args) => commands::erase::run(args).await,
         Command::Sync(args) => commands::sync::run(args).await,
-        Command::Cluster(args) => commands::cluster::run(args).await,
+        Command::Cluster(ClusterCommand::Init(args)) => args.run().map(|()| ExitCode::SUCCESS),
+        Command::Cluster(ClusterCommand::Client(args)) => commands::cluster::run(args).await,
         Command::Doctor(args) => commands::doctor::run(args).await,
         Command::Top(args) => commands::cluster::top::run(args).await,
         Command::Backup(BackupCommand::Drill(args)) => args.run(&commands::backup::BackupProgressBar::default()).await,

@@ -63,6 +63,7 @@ fn view(with_list: bool) -> View {
         tenants: Default::default(),
         rules: Default::default(),
         restore_unconfirmed: false,
+        may_be_replaced: false,
         unconfirmed_shards: Vec::new(),
     }
 }

@@ -133,6 +133,7 @@ fn view() -> View {
         tenants: [Tenant::new(DEFAULT_TENANT_ID, "default", ListTerms::everything())].into_iter().collect(),
         rules: Default::default(),
         restore_unconfirmed: false,
+        may_be_replaced: false,
         unconfirmed_shards: Vec::new(),
     }
 }

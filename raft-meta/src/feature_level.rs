@@ -55,7 +55,7 @@ fn next_level(catalog: &Catalog) -> Option<u32> {
 /// are ignored, since they check the level before joining.
 fn common_level(status: &wire::VotersResponse) -> Option<u32> {
     let voters = status.members().map(|voter| &voter.runs);
-    let routers = status.routers.iter().map(|router| &router.runs);
+    let routers = status.routers.iter().filter(|router| crate::routers::is_recent(router)).map(|router| &router.runs);
     voters.chain(routers).map(|release| release.as_ref().map(|release| release.level)).min().flatten()
 }
 

@@ -14,6 +14,10 @@ use tokio::time::Instant;
 
 /// A router is forgotten after this long without an open watch.
 const ROUTER_TTL: Duration = Duration::from_secs(300);
+/// The same for a router that did not announce its shutdown, so that operators learn of it.
+const SILENT_ROUTER_TTL: Duration = Duration::from_secs(24 * 3_600);
+/// A voter that missed a router's announcement notices the end of its watch up to this much later.
+const ANNOUNCEMENT_LEAD_MS: u32 = 30_000;
 const MAX_ROUTERS: usize = 4_096;
 const MAX_ADDRESS_LEN: usize = 300;
 
@@ -37,6 +41,7 @@ struct RouterEntry {
     certificate_expires_ms: u64,
     /// When the router was last connected.
     last_seen: Instant,
+    is_expected: bool,
 }
 
 /// Keeps a router registered as connected until dropped.
@@ -54,7 +59,8 @@ impl RouterTracker {
     pub(crate) fn register(self: &Arc<Self>, router: wire::Router, peer: Option<SocketAddr>) -> Option<RouterGuard> {
         let address = effective_address(&router.address, peer.map(|peer| peer.ip()));
         let mut entries = self.entries.lock();
-        entries.retain(|_, entry| !entry.is_expired());
+        let is_full = entries.len() >= MAX_ROUTERS;
+        entries.retain(|_, entry| !entry.is_expired() && !(is_full && entry.is_gone_for(ROUTER_TTL)));
         if address.len() > MAX_ADDRESS_LEN || entries.len() >= MAX_ROUTERS && !entries.contains_key(&address) {
             return None;
         }
@@ -67,9 +73,11 @@ impl RouterTracker {
             clock_offset_ms: 0,
             certificate_expires_ms: 0,
             last_seen: now,
+            is_expected: false,
         };
         let entry = entries.entry(address.clone()).or_insert_with(new);
         entry.watch_count += 1;
+        entry.is_expected = router.is_expected;
         entry.clock_offset_ms = router.clock_off_ms;
         entry.certificate_expires_ms = router.certificate_ends_ms;
         let watch_id = entry.watch_count;
@@ -91,6 +99,7 @@ impl RouterTracker {
             },
             clock_off_ms: entry.clock_offset_ms,
             certificate_ends_ms: entry.certificate_expires_ms,
+            is_expected: entry.is_expected,
         };
         entries.iter().map(router).collect()
     }
@@ -98,7 +107,11 @@ impl RouterTracker {
 
 impl RouterEntry {
     fn is_expired(&self) -> bool {
-        self.watches.is_empty() && self.last_seen.elapsed() > ROUTER_TTL
+        self.is_gone_for(if self.is_expected { SILENT_ROUTER_TTL } else { ROUTER_TTL })
+    }
+
+    fn is_gone_for(&self, time: Duration) -> bool {
+        self.watches.is_empty() && self.last_seen.elapsed() > time
     }
 
     /// If several routers claim one address, returns the oldest release.
@@ -120,10 +133,19 @@ impl Drop for RouterGuard {
     }
 }
 
+/// Whether a router may still be running, so that the feature level must wait for it.
+pub(crate) fn is_recent(router: &wire::Router) -> bool {
+    Duration::from_millis(router.ago_ms.into()) <= ROUTER_TTL
+}
+
 /// Merges several voters' router lists. Routers switch voters, so the most recent report of each router wins.
 pub(crate) fn merge(reports: impl IntoIterator<Item = wire::Router>) -> Vec<wire::Router> {
     let mut merged: BTreeMap<String, wire::Router> = BTreeMap::new();
-    let key = |router: &wire::Router| (router.ago_ms, router.runs.as_ref().map_or(0, |release| release.level));
+    let key = |router: &wire::Router| {
+        let is_silent = router.is_expected && router.ago_ms > 0;
+        let ago_ms = router.ago_ms.saturating_add(if is_silent { ANNOUNCEMENT_LEAD_MS } else { 0 });
+        (ago_ms, router.runs.as_ref().map_or(0, |release| release.level))
+    };
     for router in reports {
         match merged.get(&router.address) {
             Some(entry) if key(entry) <= key(&router) => {}
@@ -190,6 +212,19 @@ mod tests {
         assert_eq!(levels(&routers.to_proto()), [("a:1", 0)]);
         drop(old);
         assert_eq!(levels(&routers.to_proto()), [("a:1", 1)]);
+    }
+
+    #[test]
+    fn router_that_did_not_announce_its_shutdown_is_remembered() {
+        let routers = Arc::new(RouterTracker::default());
+        let running = |address| wire::Router { is_expected: true, ..router(address, 1, 0) };
+        for report in [running("killed:1"), running("stopped:1"), router("stopped:1", 1, 0)] {
+            drop(routers.register(report, None));
+        }
+        routers.entries.lock().values_mut().for_each(|entry| entry.last_seen -= ROUTER_TTL + Duration::from_secs(1));
+        let remembered = routers.to_proto();
+        assert_eq!(levels(&remembered), [("killed:1", 1)]);
+        assert!(!is_recent(&remembered[0]));
     }
 
     #[test]

@@ -9,6 +9,7 @@
 
 mod integrations;
 mod options;
+mod recent_activity;
 mod run;
 mod services;
 #[cfg(test)]
@@ -27,7 +28,7 @@ pub use dnc_lists::import::{ImportOptions, ready};
 pub use dnc_optouts::exempt::check_exemption;
 pub use dnc_pipeline::{AuthMode as AuthenticationMode, TenantLimit};
 pub use dnc_read::route;
-pub use dnc_remote::SyncOptions;
+pub use dnc_remote::{OwnStorage, SyncOptions};
 
 pub use self::options::{BadOptions, Options};
 pub use self::run::{Error, Listeners, run};

@@ -145,7 +145,10 @@ async fn run_inner(
     let sip = SipServer::load(&options.sip, sip, sip_tls, settings.needs_key)?;
 
     let cache = CatalogCache::new();
-    cache.update_local(|local| *local = LocalState { fence: Some(Fence::Starting), is_searching: true });
+    let awaits_setup = options.server.as_ref().is_some_and(|dir| !dir.state().setup_token.is_empty());
+    cache.update_local(|local| {
+        *local = LocalState { fence: Some(Fence::Starting), is_searching: true, may_be_replaced: false, awaits_setup }
+    });
     let tls = listeners.tls;
     let meta = MetaClient::with_tls(tls.clone(), options.meta.clone());
     let predecessor_search_done = CancellationToken::new();
@@ -177,7 +180,7 @@ async fn run_inner(
     let catalog_watch = dnc_meta_client::follow(meta.clone(), cache.clone(), stop_serving.clone());
     servers.spawn(async { Ok(catalog_watch.await?) });
     let mut background: JoinSet<()> = services.all.iter().flat_map(|service| service.tasks(context)).collect();
-    background.spawn(gossip::load_from_seeds(meta, cache.clone(), seeds, stop_serving.clone()));
+    background.spawn(gossip::load_from_seeds(meta.clone(), cache.clone(), seeds, stop_serving.clone()));
     background.spawn(services.counters.clone().run(cluster.clone(), stop_serving.clone()));
     background.spawn(watch_succession(Arc::clone(&services), options.expected_cluster(), options.server.clone()));
     // These tasks outlast the servers: a check with strict auditing that is in flight waits for its audit record.
@@ -241,7 +244,8 @@ async fn run_inner(
         let Some(Ok(log)) = change_log.join_next().await else { return false };
         log.finish(flush_deadline).await
     };
-    let (changes_flushed, counters_flushed, audit_flushed, violations_flushed) = tokio::join!(
+    let ((), changes_flushed, counters_flushed, audit_flushed, violations_flushed) = tokio::join!(
+        meta.announce_shutdown(cluster.snapshot().catalog.revision),
         flush_change_log,
         services.counters.flush(&cluster, flush_deadline),
         services.audit.recorder().finish(flush_deadline),
@@ -285,16 +289,27 @@ fn integration_services(services: &Services, ready: watch::Receiver<bool>) -> dn
 
 /// Looks for a cluster that this one replaces, and for one that has replaced it.
 async fn watch_succession(services: Arc<Services>, expected: Option<u128>, server: Option<dnc_standalone::ServerDir>) {
-    let Services { context, audit, backups, .. } = &*services;
+    let (Services { context, audit, backups, .. }, server) = (&*services, &server);
     let search = backups.look_for_predecessor(expected, audit.archive_owner(), context.predecessor_search_done.clone());
     let archive_successor = || audit.archive_successor();
     let peer_successor = || server.as_ref()?.successor();
+    let is_connected = || {
+        let check = async { server.as_ref()?.check_location(&server.as_ref()?.runtime().remote).await.err() };
+        check.map(|problem| problem.is_none()).boxed()
+    };
+    let withholds_clear = |is_unread| server.as_ref().is_some_and(|server| server.withholds_clear(is_unread));
     let guard = async {
-        if let Some(server) = &server {
+        if let Some(server) = server {
             server.wait_for_successor(&context.cluster).await;
         }
         backups
-            .guard(GuardSources { expected, archive_successor: &archive_successor, peer_successor: &peer_successor })
+            .guard(GuardSources {
+                expected,
+                archive_successor: &archive_successor,
+                peer_successor: &peer_successor,
+                is_connected: &is_connected,
+                withholds_clear: &withholds_clear,
+            })
             .await;
     };
     context.stop.run_until_cancelled(futures::future::join(search, guard)).await;

@@ -36,6 +36,7 @@ use dnc_transport::rest;
 use tokio_util::sync::CancellationToken;
 
 use crate::options::Options;
+use crate::recent_activity::RecentActivity;
 use dnc_imports::ImportsApi;
 
 /// The inputs that a router resolves at startup, in addition to its settings.
@@ -100,6 +101,14 @@ impl Services {
             rules: Rules::new(cluster.clone()),
             scrub_results: results.clone().map(|store| Arc::new(store) as Arc<dyn ErasableFiles>),
         });
+        let compliance =
+            ComplianceService::new(cluster.clone(), audit.clone(), suppressions.clone(), &options.spool_dir);
+        let activity = Arc::new(RecentActivity {
+            reports: reports.clone(),
+            history: suppressions.history(),
+            reviews: Reviews::new(suppressions.clone()),
+            compliance: compliance.clone(),
+        });
         let all: Vec<Arc<dyn Service>> = vec![
             lists.clone(),
             opt_outs.clone(),
@@ -119,20 +128,13 @@ impl Services {
                 reviews: Reviews::new(suppressions.clone()),
             }),
             Arc::new(AuditApi { audit: audit.clone() }),
-            Arc::new(ComplianceApi {
-                compliance: ComplianceService::new(
-                    cluster.clone(),
-                    audit.clone(),
-                    suppressions.clone(),
-                    &options.spool_dir,
-                ),
-                reports: reports.clone(),
-                suppressions: suppressions.clone(),
-            }),
+            Arc::new(ComplianceApi { compliance, reports: reports.clone(), suppressions: suppressions.clone() }),
             Arc::new(ReportsApi { reports }),
             Arc::new(BackupApi { backups: backups.clone(), location: options.backup.place.clone() }),
             Arc::new(OperateApi {
                 due_counts,
+                activity,
+                acknowledgments: Default::default(),
                 catalog_size: Default::default(),
                 admin: ClusterAdmin::new(cluster.clone()),
                 audit: audit.clone(),

@@ -36,7 +36,7 @@ async function restore(server, content, location, { confirms = true } = {}) {
   if (confirms) await server.api('POST', '/cluster/backups/take-over');
 }
 
-test('a server does not start without its backup disk, and its last opt-out reaches its replacement', async (t) => {
+test('a server allows no call without its backup disk, and its last opt-out reaches its replacement', async (t) => {
   const [disk, away, behindProxy] = [temporaryFolder(), temporaryFolder(), true];
   const [old, content] = await backedUpServer(t, disk, { behindProxy });
   renameSync(disk, away);
@@ -49,13 +49,17 @@ test('a server does not start without its backup disk, and its last opt-out reac
   await restore(replacement, content, away);
   assert.notEqual(await verdict(replacement), 'LISTED');
 
-  const returned = await Server.launch(t, { folder: old.folder, behindProxy, awaited: /may have been replaced/ });
-  await assert.rejects(returned.fetch('/readyz'));
+  const returned = await Server.launch(t, { folder: old.folder, behindProxy, awaited: /ready: data/ });
+  assert.equal((await returned.api('GET', '/dnc/check/2015550123')).verdict, 'UNKNOWN');
+  assert.equal(await verdict(returned), 'LISTED');
   // A backup write that was in progress can have created the path again.
   rmSync(disk, { recursive: true, force: true });
   symlinkSync(away, disk);
   await until('the last opt-out is applied', async () => (await verdict(replacement)) === 'LISTED');
-  assert.equal((await returned.fetch('/readyz')).status, 503);
+  await until('it knows that it was replaced', async () => {
+    assert.equal((await returned.api('GET', '/dnc/check/2015550123')).verdict, 'UNKNOWN');
+    return (await returned.fetch('/readyz')).status === 503;
+  });
   assert.equal((await replacement.api('GET', '/dnc/check/2015550123')).verdict, 'CLEAR');
 
   await until('the exemption is reported', async () =>
@@ -69,6 +73,7 @@ test('a server does not start without its backup disk, and its last opt-out reac
     folder: replacement.folder,
     behindProxy,
     variables: { DNC_ABANDON_BACKUPS: location },
+    awaited: /ready: data/,
   });
   await alone.backedUp();
   await until('checks are recorded again', () => isRecording(alone));

@@ -102,7 +102,7 @@ test('a server is set up, warns by email, loses its disk, and is restored with e
     await press(tab, 'Scrub');
     assert.equal(await downloaded(tab, 'Download clean.csv'), 'Name,Phone\nNew,2125550124\n');
     const warning = await until('the email arrives', () =>
-      mail.messages.find((it) => it.includes('The National DNC list expires soon')),
+      mail.messages.find((it) => it.includes('will be blocked when the National DNC list expires')),
     );
     assert.ok(warning.includes(lost.url), warning);
 

@@ -1,5 +1,6 @@
 /* A preloaded library that adds offsets to a process's clocks. $YEAR_CLOCK names a file with the offsets, which the test
- * changes while the process runs. The monotonic clock moves too, so that every timer fires as if the time had really passed. */
+ * changes while the process runs. The monotonic clock moves too, so that every timer fires as if the time had really passed.
+ * While the file $YEAR_FULL_DISK exists, every disk looks almost full. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <fcntl.h>
@@ -10,6 +11,7 @@
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <sys/syscall.h>
 #include <sys/time.h>
 #include <time.h>
@@ -74,6 +76,19 @@ int clock_gettime(clockid_t clock, struct timespec *now) {
 int gettimeofday(struct timeval *restrict now, void *restrict zone) {
     int result = REAL(gettimeofday)(now, zone);
     if (result == 0) now->tv_sec += offsets->wall_s;
+    return result;
+}
+
+time_t time(time_t *result) {
+    time_t now = REAL(time)(NULL) + offsets->wall_s;
+    if (result) *result = now;
+    return now;
+}
+
+int statvfs(const char *restrict path, struct statvfs *restrict status) {
+    const char *marker = getenv("YEAR_FULL_DISK");
+    int result = REAL(statvfs)(path, status);
+    if (result == 0 && marker && access(marker, F_OK) == 0) status->f_bavail = status->f_bfree = (20 << 20) / status->f_frsize;
     return result;
 }
 

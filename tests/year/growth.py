@@ -5,6 +5,7 @@ from contextlib import suppress
 from pathlib import Path
 from statistics import median
 
+from bucket import Bucket
 from server import Server
 
 MIB = 1 << 20
@@ -27,9 +28,9 @@ def total_size(paths: Iterable[Path]) -> int:
 
 
 class Growth:
-    def __init__(self, server: Server, backup_location: Path) -> None:
+    def __init__(self, server: Server, bucket: Bucket) -> None:
         self._server = server
-        [self._location] = backup_location.iterdir()
+        self._bucket = bucket
         self._weeks: list[dict[str, float]] = []
 
     def measure(self) -> dict[str, float]:
@@ -42,8 +43,8 @@ class Growth:
             "memtables": self._server.gauge("dnc_node_memtable_bytes"),
             "stores": total_size(file for file in files if file.suffix != ".log"),
             "write-ahead": total_size(file for file in files if file.suffix == ".log"),
-            "backups": total_size((self._location / "backups").rglob("*")),
-            "audit": total_size((self._location / "audit").rglob("*")),
+            "backups": self._bucket.size("backups"),
+            "audit": self._bucket.size("audit"),
         }
         assert all(sizes.values()) and sizes["write-ahead"] < MAX_WRITE_AHEAD_MIB * MIB, sizes
         self._weeks.append({name: round(size / MIB, 1) for name, size in sizes.items()})

@@ -5,7 +5,7 @@ import csv
 import json
 import re
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
 from datetime import date, datetime, timedelta
 from random import Random
@@ -27,8 +27,6 @@ OWN_DISPOSITIONS = ("--disposition=Not Homeowner=other", "--disposition=RMV=do_n
 CALL_COLUMNS = ("phone_number", "called_at", "call_id", "agent", "state", "was_dialed", "disposition")
 # The violation that a call is, if it is dialed despite one of the model's obstacles.
 VIOLATIONS = {"listing": "listed", "request by text": "opted_out", "hours": "outside_hours"}
-# Right after the clock skips, the backup and the archive are hours behind. If they stay behind, they are findings at the end of the day.
-ALERTS_FROM_SKIPS = ("The continuous backup is", "Audit records are not being archived: the last records")
 
 
 class PlantedCall(NamedTuple):
@@ -88,14 +86,13 @@ class Office:
             csv.writer(file).writerows([header, *rows])
         return name
 
-    def set_up(self, backup_location: str) -> str:
+    def set_up(self, backup_location: dict[str, str], get_certificate: Callable[[], None]) -> str:
         """Does what Get started asks for, and returns the recovery file."""
         server = self.server
         run = server.processes.run
         server.api("POST", "/setup", {"token": server.setup_token(), "name": "manager@example.com", "password": "planning tulip gravel"})
-        starts = server.starts()
-        server.api("PUT", "/cluster/server/location", {"location": backup_location})
-        server.wait_for_start(starts)
+        server.move_to(backup_location)
+        get_certificate()
         server.api("PATCH", "/dnc/settings", {"company_name": "Acme Solar LLC", "time_zone": OFFICE_ZONE.key})
         run("policy", "defaults", "--channel=voice", "--purpose=marketing", "--technology=manual")
         run("policy", "set", "--consent=enforce", "--attempts=enforce")
@@ -273,7 +270,7 @@ class Office:
                 self.fault(f"finding {finding['code']}", finding["message"])
         while self._outside.alerts:
             for problem in re.findall("^(?:- )?(?:New|Worse): (.*)", json.loads(self._outside.alerts.pop(0))["text"], re.MULTILINE):
-                if not is_after_outage and not problem.startswith(ALERTS_FROM_SKIPS):
+                if not is_after_outage:
                     self.fault(f"alert: {first_words(problem)}", problem)
 
     def _record_request(self, person: Person, way: str) -> None:

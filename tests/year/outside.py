@@ -3,25 +3,20 @@
 import base64
 import io
 import re
-import threading
 import zipfile
 from datetime import date
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from typing import Any
 
-from harness import free_port
+from mock_server import MockServer, QuietHandler
 
 NAMESPACE = "https://telemarketing.donotcall.gov/DownloadSvc/"
 
 
-class Outside(ThreadingHTTPServer):
+class Outside(MockServer):
     def __init__(self) -> None:
-        super().__init__(("127.0.0.1", free_port()), Handler)
-        self.url = f"http://127.0.0.1:{self.server_port}"
+        super().__init__(Handler)
         self.alerts: list[str] = []
         # Today's files by URL. Each is served once, and is then None.
         self.files: dict[str, bytes | None] = {}
-        threading.Thread(target=self.serve_forever, daemon=True).start()
 
     def publish(self, day: date, lists: dict[str, list[str]]) -> None:
         """Replaces the FTC's files with a full list for each area code."""
@@ -48,7 +43,7 @@ class Outside(ThreadingHTTPServer):
         return f"<code>DownloadOK</code><value>{base64.b64encode(content).decode()}</value>"
 
 
-class Handler(BaseHTTPRequestHandler):
+class Handler(QuietHandler):
     server: Outside
 
     def do_POST(self) -> None:
@@ -68,6 +63,3 @@ class Handler(BaseHTTPRequestHandler):
         self.send_header("content-length", str(len(response)))
         self.end_headers()
         self.wfile.write(response.encode())
-
-    def log_message(self, format: str, *arguments: Any) -> None:
-        pass

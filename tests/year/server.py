@@ -32,8 +32,8 @@ class Server:
         self.processes = processes
         self._clock = clock
         self._grpc = free_address()
-        self._port = free_port()
-        self.url = f"https://127.0.0.1:{self._port}"
+        self.port = free_port()
+        self.url = f"https://127.0.0.1:{self.port}"
         self.data = processes.directory / "data"
         # The machine's clock is synchronized.
         timedatectl = processes.directory / "bin/timedatectl"
@@ -42,21 +42,38 @@ class Server:
         timedatectl.chmod(0o755)
         # The mocks are on loopback.
         self._variables = clock.variables | {"PATH": f"{timedatectl.parent}:{os.environ['PATH']}", "DNC_EVENTS__PRIVATE_TARGETS": "127.0.0.0/8"}
+        self._full_disk = processes.directory / "full-disk"
+        self._variables["YEAR_FULL_DISK"] = str(self._full_disk)
         processes.cli_variables = clock.variables | {
             "DNC_ROUTER": f"https://{self._grpc}",
             "DNC_CA": str(self.data / "ca.crt"),
             "DNC_KEY_FILE": str(self.data / "admin.key"),
         }
 
-    def start(self) -> None:
+    def start(self, *flags: str, **variables: str) -> None:
         starts = self.starts()
-        arguments = "server", f"--data-dir={self.data}", f"--grpc-listen={self._grpc}", f"--http-listen=127.0.0.1:{self._port}"
-        self.processes.start("server", self._port, *arguments, **self._variables)
+        self.launch(*flags, **variables)
+        self.wait_for_start(starts)
+
+    def launch(self, *flags: str, **variables: str) -> None:
+        """Starts the server, and waits only until it listens."""
+        arguments = "server", f"--data-dir={self.data}", f"--grpc-listen={self._grpc}", f"--http-listen=127.0.0.1:{self.port}"
+        self.processes.start("server", self.port, *arguments, *flags, **self._variables, **variables)
+
+    def fill_disk(self) -> None:
+        self._full_disk.touch()
+
+    def free_disk(self) -> None:
+        self._full_disk.unlink()
+
+    def move_to(self, location: dict[str, str]) -> None:
+        starts = self.starts()
+        self.api("PUT", "/cluster/server/location", location)
         self.wait_for_start(starts)
 
     def starts(self) -> int:
         """How often the server has become ready."""
-        return self._log().count("ready:")
+        return self._log().count("ready: data in")
 
     def wait_for_start(self, earlier_starts: int) -> None:
         wait_for("the server is ready", lambda: self.starts() > earlier_starts)
@@ -66,9 +83,9 @@ class Server:
         if not self.processes.is_started("server"):
             return
         # The backup seems late right after each long skip. An alert needs two such checks in a row, so one runs in between.
-        self._wait_until_idle()
+        self.wait_until_idle()
         self._clock.skip(ALERT_CHECK_INTERVAL)
-        self._wait_until_idle()
+        self.wait_until_idle()
         # After a restore, that skip can start a download, which pauses between its files.
         wait_for("no download is running", lambda: not self.api("GET", "/dnc/registries/federal/syncs")["running"])
 
@@ -78,9 +95,9 @@ class Server:
             self._clock.skip(moment - self._clock.now())
             return
         self.finish_background_work()
-        self._wait_until_idle()
+        self.wait_until_idle()
         self._clock.skip(moment - self._clock.now())
-        self._wait_until_idle()
+        self.wait_until_idle()
         self._clock.skip(BACKUP_RETRY_DELAY)
         wait_for("the backup has caught up", lambda: self.is_backed_up_to(moment))
 
@@ -88,7 +105,7 @@ class Server:
         recovery_point = self.api("GET", "/cluster/backups/status").get("recovery_point")
         return bool(recovery_point) and datetime.fromisoformat(recovery_point) >= moment
 
-    def _wait_until_idle(self) -> None:
+    def wait_until_idle(self) -> None:
         """A skip would make any work in progress time out."""
         cpu_clock = self.processes.cpu_clock("server")
         # The server notices a skip when its next timer fires.
@@ -110,7 +127,7 @@ class Server:
 
     def gauge(self, name: str) -> int:
         with closing(self.connect()) as connection:
-            connection.request("GET", "/metrics", headers={"authorization": self._admin_authorization()})
+            connection.request("GET", "/metrics", headers={"authorization": self.admin_authorization()})
             [value] = re.findall(rf"^{name}\S* (\S+)$", connection.getresponse().read().decode(), re.MULTILINE)
         return int(float(value))
 
@@ -120,17 +137,17 @@ class Server:
     def connect(self) -> HTTPSConnection:
         context = ssl.create_default_context(cafile=self.data / "ca.crt")
         context.verify_flags |= NO_CHECK_TIME
-        return HTTPSConnection("127.0.0.1", self._port, context=context, timeout=LIMIT_S)
+        return HTTPSConnection("127.0.0.1", self.port, context=context, timeout=LIMIT_S)
 
     def api(self, method: str, path: str, body: object = None, authorization: str = "") -> Any:
         """Sends a request that must succeed, by default with the admin key."""
-        authorization = authorization or self._admin_authorization()
+        authorization = authorization or self.admin_authorization()
         with closing(self.connect()) as connection:
             response = send(connection, method, path, authorization, body)
         assert response.status < 300, (method, path, response)
         return json.loads(response.text or "{}")
 
-    def _admin_authorization(self) -> str:
+    def admin_authorization(self) -> str:
         return f"Bearer {(self.data / 'admin.key').read_text().strip()}"
 
     def _log(self) -> str:

@@ -5,13 +5,14 @@ import shutil
 from calendar import FRIDAY, MONDAY, SUNDAY
 from contextlib import ExitStack
 from datetime import UTC, date, datetime, time, timedelta
-from pathlib import Path
 from random import Random
-from tempfile import TemporaryDirectory
 
+from authority import Authority
+from bucket import Bucket
 from clock import Clock
 from growth import Growth
 from harness import Processes, wait_for
+from incidents import Incidents
 from office import OFFICE_ZONE, Office
 from outside import Outside
 from people import Population
@@ -26,6 +27,10 @@ SHIFTS = time(9, 20), time(14, 0), time(19, 10)
 # Daylight saving time starts on March 14.
 FIRST_DAY = date(2027, 3, 10)
 WRONG_FILE = date(2027, 3, 11)
+NEW_BUCKET_KEY = date(2027, 3, 11)
+CERTIFICATE_RENEWAL = date(2027, 3, 13)
+FULL_DISK = date(2027, 3, 13)
+BUCKET_OUTAGE = date(2027, 3, 14)
 POWER_CUT = date(2027, 3, 15)
 RESTORE = date(2027, 3, 17)
 LONG_WEEKEND = {date(2027, 3, 19), date(2027, 3, 20), date(2027, 3, 21)}
@@ -53,7 +58,7 @@ def at(day, local_time):
     return datetime.combine(day, local_time, OFFICE_ZONE).astimezone(UTC)
 
 
-def restore(office, recovery_file):
+def restore(office, recovery_file, bucket):
     """Loses the server's disk, and follows docs/server.md."""
     server = office.server
     # The last shift is over, so its checks are archived.
@@ -64,7 +69,7 @@ def restore(office, recovery_file):
     office.clock.skip(timedelta(hours=1))
     server.start()
     token, starts = server.setup_token(), server.starts()
-    server.api("POST", "/setup", {"token": token, "recovery_file": recovery_file})
+    server.api("POST", "/setup", {"token": token, "recovery_file": recovery_file} | bucket.key())
     server.wait_for_start(starts)
     wait_for("the server is restored", lambda: server.api("POST", "/setup", {"token": token})["state"] == "done")
     server.api("POST", "/cluster/backups/take-over")
@@ -122,6 +127,18 @@ def shifts(office, day):
     office.receive_stop_text()
 
 
+def have_incidents(incidents, day):
+    for when, incident in [
+        (NEW_BUCKET_KEY, incidents.replace_bucket_key),
+        (CERTIFICATE_RENEWAL - timedelta(1), incidents.shorten_certificate),
+        (CERTIFICATE_RENEWAL, incidents.renew_certificate_late),
+        (FULL_DISK, incidents.fill_disk),
+        (BUCKET_OUTAGE, incidents.restart_without_bucket),
+    ]:
+        if day == when:
+            incident()
+
+
 def test_lawful_calls_go_through_and_no_others(tmp_path):
     random = Random(SEED)
     with ExitStack() as stack:
@@ -130,10 +147,10 @@ def test_lawful_calls_go_through_and_no_others(tmp_path):
         outside = stack.enter_context(Outside())
         office = Office(server, clock, outside, Population(random, 400, COLD_LEADS, FIRST_DAY), random)
         server.start()
-        # Memory is another file system, and so another disk.
-        backup_location = stack.enter_context(TemporaryDirectory(dir="/dev/shm"))
-        recovery_file = office.set_up(backup_location)
-        growth = Growth(server, Path(backup_location))
+        bucket = stack.enter_context(Bucket(clock.now))
+        incidents = Incidents(server, outside, bucket, stack.enter_context(Authority(tmp_path, clock)))
+        recovery_file = office.set_up(bucket.location(), lambda: incidents.get_certificate(90))
+        growth = Growth(server, bucket)
         for day in (FIRST_DAY + timedelta(offset) for offset in range(DAYS)):
             if day in LONG_WEEKEND:
                 continue
@@ -142,6 +159,7 @@ def test_lawful_calls_go_through_and_no_others(tmp_path):
                 shifts(office, day)
             else:
                 server.skip_to(at(day, time(18)))
+            have_incidents(incidents, day)
             office.look_at_overview(is_after_outage=day - timedelta(1) in (POWER_CUT, RESTORE))
             if day.weekday() == SUNDAY:
                 print(day, f"{office.calls} calls, {len(office.faults)} kinds of fault, MiB:", growth.measure(), flush=True)
@@ -150,7 +168,7 @@ def test_lawful_calls_go_through_and_no_others(tmp_path):
                 server.finish_background_work()
                 server.processes.kill("server")
             if day == RESTORE:
-                restore(office, recovery_file)
+                restore(office, recovery_file, bucket)
             if day + timedelta(1) in LONG_WEEKEND:
                 server.processes.stop("server")
         office.import_call_log()

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use dnc_client::Client;
-use dnc_proto::v1::Finding;
+use dnc_proto::v1::{AcknowledgeFindingRequest, Finding};
 
 use crate::args::ClientArgs;
 use crate::{call, output, sanitize};
@@ -14,13 +14,24 @@ pub struct DoctorArgs {
     /// Also exit with 1 if there is a warning.
     #[arg(long)]
     strict: bool,
+    /// Acknowledge the warning with this ID, so that it counts as information until it gets worse.
+    #[arg(long, value_name = "ID", requires = "reason")]
+    acknowledge: Option<String>,
+    /// Why the warning needs no action. An empty reason withdraws the acknowledgment.
+    #[arg(long, requires = "acknowledge")]
+    reason: Option<String>,
     #[command(flatten)]
     client_args: ClientArgs,
 }
 
 /// Prints the findings.
-pub fn run(DoctorArgs { strict, client_args }: DoctorArgs) -> crate::CommandFuture {
+pub fn run(DoctorArgs { strict, acknowledge, reason, client_args }: DoctorArgs) -> crate::CommandFuture {
     Box::pin(async move {
+        if let Some((id, reason)) = acknowledge.zip(reason) {
+            let request = AcknowledgeFindingRequest { id, reason };
+            let send = async |client: &Client| client.acknowledge_finding(request).await;
+            call(&client_args, "failed to acknowledge the warning", send).await?;
+        }
         let response = call(&client_args, "failed to get the findings", Client::list_findings).await?;
         client_args.output.print_list(&response, &response.findings, |response| {
             output::line(summary(&response.findings).unwrap_or_else(|| "nothing needs attention".into()))?;
@@ -50,5 +61,10 @@ pub fn summary(findings: &[Finding]) -> Option<String> {
 pub fn finding_lines(finding: &Finding) -> [String; 2] {
     let Finding { severity, message, fix, tenant, .. } = finding;
     let tenant = if tenant.is_empty() { String::new() } else { format!(" (tenant {})", sanitize(tenant)) };
-    [format!("  {severity}{tenant}: {}", sanitize(message)), format!("    -> {}", sanitize(fix))]
+    let next = match &finding.acknowledgment {
+        Some(known) => format!("acknowledged by {}: {}", known.principal, known.reason),
+        None if severity == "warning" && !finding.id.is_empty() => format!("{fix} [{}]", finding.id),
+        None => fix.clone(),
+    };
+    [format!("  {severity}{tenant}: {}", sanitize(message)), format!("    -> {}", sanitize(&next))]
 }

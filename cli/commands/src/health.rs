@@ -26,7 +26,7 @@ pub struct HealthArgs {
     #[arg(value_name = "HOST:PORT", default_value = "127.0.0.1:7480")]
     address: String,
     /// CA certificate file, for a router that uses TLS. Not for voters and nodes, whose http_listen is always
-    /// plaintext.
+    /// plaintext. Without it, DNC_CA is used if the port does not speak plain HTTP.
     #[arg(long, value_name = "FILE", env = "DNC_HEALTH_CA")]
     ca: Option<PathBuf>,
     /// Check liveness (/healthz) instead of readiness (/readyz).
@@ -37,7 +37,15 @@ pub struct HealthArgs {
 /// Queries the health endpoint and prints its response.
 pub async fn run(args: HealthArgs) -> Result<ExitCode> {
     let path = if args.live { "/healthz" } else { "/readyz" };
-    let response = timeout(REQUEST_TIMEOUT, http_get(&args.address, args.ca.as_deref(), path)).await;
+    let get = async {
+        let first = http_get(&args.address, args.ca.as_deref(), path).await;
+        let is_http = first.as_ref().is_ok_and(|response| response.starts_with("HTTP/"));
+        match std::env::var_os("DNC_CA").filter(|ca| !ca.is_empty() && args.ca.is_none() && !is_http) {
+            Some(ca) => http_get(&args.address, Some(Path::new(&ca)), path).await,
+            None => first,
+        }
+    };
+    let response = timeout(REQUEST_TIMEOUT, get).await;
     let response = response
         .with_context(|| format!("no response within {} s", REQUEST_TIMEOUT.as_secs()))
         .and_then(|result| result);

@@ -120,7 +120,17 @@ pub fn run(args: ListImportArgs) -> crate::CommandFuture {
                 Err(error) => write_rejects_after_failure(&client, error, header, &args.files, path).await,
             }
         }
-        let result = result.inspect_err(versions::print_failure_details).user_context("import failed")?;
+        let context = match &result {
+            // A router's own errors have a reason, and a connection that was never made is unavailable.
+            Err(error)
+                if error.diagnostic().is_none()
+                    && error.status().is_some_and(|status| status.code() == tonic::Code::Unknown) =>
+            {
+                "the connection was lost, so the list may or may not be active; it is safe to repeat the import"
+            }
+            _ => "import failed",
+        };
+        let result = result.inspect_err(versions::print_failure_details).user_context(context)?;
         args.client_args.output.print(&result, print_result)?;
         Ok(ExitCode::SUCCESS)
     })

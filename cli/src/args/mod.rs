@@ -128,7 +128,8 @@ pub enum Command {
     ///
     /// Exit codes: 0 on success or if healthy, 1 if unhealthy or if a plan that the command waited for was canceled, 2
     /// on failure.
-    Cluster(dnc_commands::cluster::ClusterArgs),
+    #[command(subcommand)]
+    Cluster(ClusterCommand),
     /// Show everything that needs attention, with the fix for each: lists, rollouts, webhooks, keys, backups and the
     /// cluster.
     ///
@@ -166,6 +167,17 @@ pub enum AuditCommand {
     Client(Box<dnc_commands::audit::Command>),
     /// Run a witness, which co-signs the log's checkpoints as long as the log is append-only.
     Witness(crate::witness::WitnessArgs),
+}
+
+// The `dnc cluster` subcommands: those of `dnc_commands`, plus `init`, which needs no cluster.
+#[derive(Subcommand)]
+pub enum ClusterCommand {
+    /// Write the settings and keys of a new, secured cluster: one directory for each machine.
+    ///
+    /// With --recovery-file, it prepares the move from `dnc server`, and dialers keep their API keys and their ca.crt.
+    Init(crate::cluster_init::InitArgs),
+    #[command(flatten)]
+    Client(dnc_commands::cluster::ClusterCommand),
 }
 
 // The `dnc backup` subcommands: those of `dnc_commands`, plus `drill`, which runs a temporary cluster.

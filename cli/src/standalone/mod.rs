@@ -15,7 +15,7 @@ use dnc_commands::{output, shutdown};
 use dnc_data_dir::Owner;
 use dnc_meta::owner;
 use dnc_router::{AuthenticationMode, Options};
-use dnc_standalone::{STATE_FILE, ServerDir, write_file};
+use dnc_standalone::{Runtime, STATE_FILE, ServerDir, write_file};
 use dnc_tls::Role;
 use tracing::warn;
 
@@ -27,7 +27,6 @@ use crate::roles::{exposure, hostname, integrations, serve};
 use crate::telemetry::{self, LogFormat};
 use crate::{listen, recorder, secret_key};
 
-const LOCATION_RETRY_DELAY: Duration = Duration::from_secs(5);
 const MEMORY_RETURN_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Flags of `dnc server`.
@@ -59,8 +58,8 @@ pub struct Flags {
     /// Allow --behind-proxy on a non-loopback address.
     #[arg(long, env = "DNC_INSECURE")]
     insecure: bool,
-    /// Start although this backup location is permanently lost, and with it the audit log so far. Never use this if another
-    /// server was restored from it.
+    /// Continue without this backup location if it cannot be read, and so without the audit log so far. Never use this if
+    /// another server was restored from it.
     #[arg(long, value_name = "LOCATION", env = "DNC_ABANDON_BACKUPS", default_value = "")]
     abandon_backups: String,
     /// File with further router settings (TOML). Environment variables (DNC_...) override it.
@@ -90,9 +89,7 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
     let metrics = recorder::install("server", &flags.data_dir)?;
     let dir =
         ServerDir::open(&flags.data_dir, !has_data).await.with_context(|| format!("failed to open {STATE_FILE}"))?;
-    // Nothing listens yet, so that clients fail immediately instead of waiting.
-    wait_for_location(&dir, &options, &flags.abandon_backups).await?;
-    dir.finish_move(&options.sync).await.context("failed to save the backup location")?;
+    dir.abandon(&flags.abandon_backups, &options.sync).await.context("failed to abandon the backup location")?;
     let default_http = if flags.behind_proxy { "127.0.0.1:7480" } else { "0.0.0.0:7480" };
     let grpc = listen::bind(Setting("grpc_listen"), &flags.grpc_listen)?;
     let http = listen::bind(Setting("http_listen"), flags.http_listen.as_deref().unwrap_or(default_http))?;
@@ -119,6 +116,8 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
     tls.public_error()
         .into_iter()
         .for_each(|error| tracing::error!("clients will reject this server, because {error}"));
+    let https = Some(http.address).filter(|_| !flags.behind_proxy);
+    dir.start(Runtime { remote: options.sync.clone(), tls: tls.clone(), https, started_ms: dnc_clock::now_ms() }).await;
     tokio::spawn(certificates.keep_renewed());
     tokio::spawn(return_freed_memory());
     let banner = format!(
@@ -143,8 +142,9 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
                 .is_some()
         {
             output::line(banner)?;
-            let token = dir.state().setup_token;
-            if !token.is_empty() {
+            let (state, now_ms) = (dir.state(), dnc_clock::now_ms());
+            let token = &state.setup_token;
+            if state.is_link_open(now_ms) {
                 output::line(format_args!(
                     "\nOpen this one-time link to create the first admin, or to restore a lost server. It works for an hour:\n\n  {url}/#/setup/{token}\n"
                 ))?;
@@ -162,6 +162,7 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
         code = serve(telemetry, &stop, work) => code,
         never = stop_for_restart => never,
     };
+    dir.finish_move().await;
     if restarts && !signaled.is_cancelled() {
         return Err(std::process::Command::new(program).args(std::env::args_os().skip(1)).exec())
             .context("failed to restart");
@@ -175,21 +176,6 @@ async fn return_freed_memory() {
         tokio::time::sleep(MEMORY_RETURN_INTERVAL).await;
         _ = tokio::task::spawn_blocking(|| mimalloc::collect(true)).await;
     }
-}
-
-/// A restore can take the backup disk to another machine, and with it the mark that must stop this server.
-async fn wait_for_location(dir: &ServerDir, options: &Options, lost: &str) -> Result<()> {
-    while let Err(problem) = dir.check_location(&options.sync).await {
-        if !dir.abandon(lost).await.context("failed to abandon the backup location")? {
-            tracing::error!(
-                "not serving, because this server may have been replaced: {problem}. Reconnect it. If it is \
-                 permanently lost, and no other server was restored from it, start dnc with --abandon-backups {}",
-                dir.access().url
-            );
-            tokio::time::sleep(LOCATION_RETRY_DELAY).await;
-        }
-    }
-    Ok(())
 }
 
 fn load_settings(flags: &Flags) -> Result<(integrations::Addresses, Options)> {
@@ -230,7 +216,7 @@ fn with_own_files(mut options: Options, dir: &ServerDir) -> Result<Options> {
     if !options.sync.places.is_empty() {
         options.sync.places.push(options.backup.place.clone());
     }
-    options.sync.own_storage = Some(access);
+    options.sync.own_storage = Some(dnc_router::OwnStorage::new(access));
     Ok(Options { admin_key_file, server: Some(dir.clone()), ..options })
 }
 

@@ -5,8 +5,9 @@ use opendal::{
     Buffer, ErrorKind, HttpBody, HttpTransport, HttpTransporter, OperationContext, Operator, Result as DalResult,
 };
 use opendal_http_transport_reqwest::ReqwestTransport;
+use parking_lot::Mutex;
 
-use crate::{Location, RateLimit, SourceError, SyncOptions, client};
+use crate::{Location, OwnStorage, RateLimit, SourceError, SyncOptions, client};
 
 /// Used if neither the settings nor the environment specify a region.
 const DEFAULT_REGION: &str = "us-east-1";
@@ -36,9 +37,35 @@ pub fn open_bucket(
     open(opendal::services::S3::default(), location, key, options, rate_limit)
 }
 
-/// Like [`open_bucket`] with the environment's credentials, but sends checksums: a bucket with Object Lock rejects
-/// uploads without one.
-pub fn open_bucket_with_checksums(location: &Location, options: &SyncOptions) -> Result<Operator, SourceError> {
+/// A bucket that stays open for the life of a process, and follows the key of `dnc server`.
+pub struct Bucket {
+    location: Location,
+    options: SyncOptions,
+    /// The client, and the key that it was opened with.
+    current: Mutex<(Option<String>, Operator)>,
+}
+
+impl Bucket {
+    /// Like [`open_bucket`] without a key, but sends checksums: a bucket with Object Lock rejects uploads without one.
+    pub fn open(location: &Location, options: &SyncOptions) -> Result<Self, SourceError> {
+        let current = Mutex::new((own_key(options), open_with_checksums(location, options)?));
+        Ok(Self { location: location.clone(), options: options.clone(), current })
+    }
+
+    pub fn operator(&self) -> Result<Operator, SourceError> {
+        let (key, mut current) = (own_key(&self.options), self.current.lock());
+        if current.0 != key {
+            *current = (key, open_with_checksums(&self.location, &self.options)?);
+        }
+        Ok(current.1.clone())
+    }
+}
+
+fn own_key(options: &SyncOptions) -> Option<String> {
+    options.own_storage.as_ref()?.access().key
+}
+
+fn open_with_checksums(location: &Location, options: &SyncOptions) -> Result<Operator, SourceError> {
     let builder = opendal::services::S3::default().checksum_algorithm("crc32c");
     open(builder, location, None, options, &RateLimit::new(u16::MAX))
 }
@@ -52,11 +79,10 @@ fn open(
 ) -> Result<Operator, SourceError> {
     let bucket = location.url().host_str().unwrap_or_default();
     let mut builder = builder.bucket(bucket).root(&location.path());
-    let (endpoint, region, key) = match &options.own_storage {
-        Some(own) if location.is_below(std::slice::from_ref(&own.url)) => {
-            (&own.endpoint, &own.region, own.key.as_deref())
-        }
-        _ => (&options.s3_endpoint, &options.s3_region, key),
+    let own = options.own_storage.as_ref().filter(|own| own.contains(location)).map(OwnStorage::access);
+    let (endpoint, region, key) = match &own {
+        Some(own) => (&own.endpoint, &own.region, own.key.as_deref()),
+        None => (&options.s3_endpoint, &options.s3_region, key),
     };
     if !endpoint.is_empty() {
         builder = builder.endpoint(endpoint);
@@ -102,7 +128,7 @@ pub fn object_storage_cause(error: &opendal::Error) -> String {
     let io = std::error::Error::source(error).and_then(|source| source.downcast_ref::<std::io::Error>());
     match (error.kind(), io) {
         (ErrorKind::NotFound, _) => "bucket, directory or file not found".into(),
-        (ErrorKind::PermissionDenied, _) => "access denied; check the router's credentials and permissions".into(),
+        (ErrorKind::PermissionDenied, _) => "access denied; check the key and its permissions".into(),
         (ErrorKind::ConfigInvalid, _) => "invalid bucket, endpoint, region or key".into(),
         (ErrorKind::RateLimited, _) => "rate limited by the server".into(),
         (_, Some(io)) => io.to_string(),

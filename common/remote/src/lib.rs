@@ -9,13 +9,15 @@ mod error;
 mod http_client;
 mod location;
 mod options;
+mod own_storage;
 mod rate_limit;
 
-pub use self::bucket::{bucket_error, object_storage_cause, open_bucket, open_bucket_with_checksums};
+pub use self::bucket::{Bucket, bucket_error, object_storage_cause, open_bucket};
 pub use self::error::{RetryHint, SourceError};
 pub use self::http_client::{client, client_with_redirects, http_cause};
 pub use self::location::{Location, LocationError};
-pub use self::options::{StorageAccess, SyncOptions};
+pub use self::options::SyncOptions;
+pub use self::own_storage::{OwnStorage, StorageAccess};
 pub use self::rate_limit::RateLimit;
 
 /// The error message for a location outside the `sync.places` allowlist.

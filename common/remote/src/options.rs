@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::Location;
+use crate::{Location, OwnStorage};
 
 /// Limits on syncs, and how their sources are reached.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,23 +47,7 @@ pub struct SyncOptions {
     pub sftp_known_hosts: String,
     /// For `dnc server`: how to reach its backup location.
     #[serde(skip)]
-    pub own_storage: Option<StorageAccess>,
-}
-
-/// A location, with the settings that apply to it if it is a bucket. Empty ones have their defaults.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StorageAccess {
-    pub url: String,
-    pub endpoint: String,
-    pub region: String,
-    /// `ACCESS_KEY_ID:SECRET_ACCESS_KEY`.
-    pub key: Option<String>,
-}
-
-impl std::fmt::Debug for StorageAccess {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("StorageAccess")
-    }
+    pub own_storage: Option<OwnStorage>,
 }
 
 // === impl SyncOptions ===

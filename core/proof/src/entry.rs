@@ -195,8 +195,8 @@ impl fmt::Display for Gap {
         match self.cause {
             GapCause::Silent => write!(
                 f,
-                "router {router} stopped reporting: its {records_before} records up to {from} are in the log, and any \
-                 later ones from the same process are missing (records after a restart are not affected)"
+                "router {router} stopped reporting at {from}: any later records of the same process are missing (records \
+                 after a restart are not affected)"
             ),
             GapCause::Dropped => write!(
                 f,

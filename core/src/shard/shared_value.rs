@@ -31,6 +31,8 @@ pub enum SharedValueName {
     DeliveryPage(u32),
     /// The same for `InboundActivity`.
     InboundActivityPage(u32),
+    /// The warnings that admins have acknowledged. Needs feature level 7.
+    Acknowledgments,
 }
 
 /// A versioned value, which is opaque to nodes.

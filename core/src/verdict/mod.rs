@@ -34,6 +34,7 @@ use crate::optouts::suppression::{Origin, Scope, Suppression};
 use crate::policy::{Consent, ConsentPlace, LineType, PolicyMode, Purpose, StateSet};
 use crate::registry::{RegistryKind, SourceFile};
 
+const REPLACEMENT_NOTE: &str = "the server cannot read its backup location, so another server may have replaced it";
 const OTHER_CAMPAIGN_NOTE: &str = "the consumer opted out of another campaign. For marketing, FCC rules apply that opt-out to all campaigns: \
     see the tenant setting opt_outs_across_campaigns";
 
@@ -55,7 +56,7 @@ pub enum Cause {
     NotCovered,
     /// A list that covers the number is past its maximum age.
     Stale,
-    /// Too few replicas responded.
+    /// Too few replicas responded, or the server cannot tell whether it was replaced.
     Unavailable,
     /// The cluster was restored from a backup or the number's shard was recovered, and no operator has confirmed that
     /// the missing opt-outs were re-entered.
@@ -289,6 +290,12 @@ pub fn evaluate(number: PhoneNumber, matches: &Matches, view: &View, call: &Call
         true => Verdict::Unknown(Cause::NotCovered),
         false if !missing.is_empty() => Verdict::Unknown(Cause::Stale),
         false if view.restore_unconfirmed || view.is_shard_unconfirmed(number) => Verdict::Unknown(Cause::Restored),
+        false if view.may_be_replaced => {
+            // Reference: The server cannot read its backup location since it started, so another server may have
+            // replaced it; reconnect the location, or confirm that no other server was restored.
+            notes.push(dnc_diagnostic::reason!("replacement_unchecked").message(REPLACEMENT_NOTE));
+            Verdict::Unknown(Cause::Unavailable)
+        }
         false => Verdict::Clear,
     };
     if verdict == Verdict::Clear {

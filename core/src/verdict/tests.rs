@@ -53,6 +53,7 @@ fn view() -> View {
         tenants: tenants(ListTerms::everything(), ListTerms::default()),
         rules: Arc::default(),
         restore_unconfirmed: false,
+        may_be_replaced: false,
         unconfirmed_shards: Vec::new(),
     }
 }

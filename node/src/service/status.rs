@@ -50,6 +50,8 @@ impl Service {
             failed: self.hosting.failed_shards().into_iter().map(|shard| shard.0).collect(),
             ailment: self.disk.problem().unwrap_or_default(),
             certificate_ends_ms: self.tls.expires_at_ms(),
+            disk_bytes: self.disk.capacity().total_bytes,
+            disk_usable_bytes: self.disk.capacity().usable_bytes,
         })
     }
 

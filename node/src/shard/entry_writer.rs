@@ -56,6 +56,7 @@ pub struct EntryWriter<'d, 't> {
     removed: Vec<(SuppressionKey, OptOutChange)>,
     /// Like `opt_out_feed`, for the feed of changes, from feature level 5.
     change_feed: Option<(FeedEntry, u64)>,
+    answer_codes: super::answer_codes::AnswerCodes,
 }
 
 // === impl EntryWriter ===
@@ -78,6 +79,7 @@ impl<'d, 't> EntryWriter<'d, 't> {
             writes: Vec::new(),
             added: Vec::new(),
             bundling: true,
+            answer_codes: Default::default(),
             shrunk_bundles: BTreeMap::new(),
             count_deltas: BTreeMap::new(),
             index_updates: Vec::new(),
@@ -190,9 +192,14 @@ impl<'d, 't> EntryWriter<'d, 't> {
         tenant: TenantId,
         number: PhoneNumber,
         log: &dnc_core::optouts::reassigned::AnswerLog,
-    ) {
+    ) -> Result<(), ShardError> {
         self.change_feed.iter_mut().for_each(|(feed, _)| feed.items.push(FeedItem::Answers(tenant, number)));
-        self.put(keys::answers(tenant, number), codec::encode(log));
+        let value = match self.rules >= ApplyRules::Level7 {
+            true => self.answer_codes.encode(self.tx.state(), (tenant, log), &mut self.writes)?,
+            false => codec::encode(log),
+        };
+        self.put(keys::answers(tenant, number), value);
+        Ok(())
     }
 
     /// Adds an active suppression.

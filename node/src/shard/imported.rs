@@ -59,7 +59,7 @@ pub fn page(
                     removal.undo.restorable_by().is_some_and(|act| Some(act) == import || exemption.import == import)
                 }
             },
-            Table::Answers => codec::decode::<dnc_core::optouts::reassigned::AnswerLog>(value)?
+            Table::Answers => super::answer_codes::decode(|key| view.get(key), tenant, value)?
                 .0
                 .iter()
                 .any(|answer| answer.import == import && !answer.is_undone),

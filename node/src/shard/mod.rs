@@ -6,6 +6,7 @@
 //! index: see docs/adr/0002. [`query`] serves all other reads, and [`keys`] defines the storage layout. Nothing in this
 //! module sends messages, knows about other replicas, or reads a clock except to enforce deadlines.
 
+mod answer_codes;
 mod apply;
 mod bloom;
 mod bundles;

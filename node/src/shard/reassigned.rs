@@ -14,8 +14,8 @@ use dnc_core::shard::query::QueryResponse;
 use jiff::civil::Date;
 
 use super::query::MAX_SCANNED;
-use super::records::{StoredExemption, read_or_default};
-use super::{ShardError, keys, scan_from_uncached};
+use super::records::StoredExemption;
+use super::{ShardError, answer_codes, keys, scan_from_uncached};
 
 #[derive(Default)]
 struct NumberExemptions {
@@ -26,7 +26,8 @@ struct NumberExemptions {
 }
 
 pub fn answers(state: &Keyspace, tenant: TenantId, number: PhoneNumber) -> Result<AnswerLog, ShardError> {
-    read_or_default(state, &keys::answers(tenant, number))
+    let value = state.get(&keys::answers(tenant, number))?;
+    value.map_or_else(|| Ok(AnswerLog::default()), |value| answer_codes::decode(|key| state.get(key), tenant, &value))
 }
 
 /// A number is never split between pages.

@@ -71,7 +71,11 @@ pub fn decode_record(view: &ReadView<'_>, table: Table, key: &[u8], value: &[u8]
         }
         Table::Answers => {
             let (tenant, number) = keys::parse_answers(key)?;
-            Record::Answers { tenant, number, answers: codec::decode(value)? }
+            Record::Answers {
+                tenant,
+                number,
+                answers: super::answer_codes::decode(|key| view.get(key), tenant, value)?,
+            }
         }
         Table::Jobs => Record::Job(codec::decode(value)?),
         Table::Counts => {

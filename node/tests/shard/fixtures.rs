@@ -167,6 +167,7 @@ pub fn view(version: Option<VersionId>) -> View {
         tenants: Tenants::default(),
         rules: Arc::default(),
         restore_unconfirmed: false,
+        may_be_replaced: false,
         unconfirmed_shards: Vec::new(),
     }
 }

@@ -246,6 +246,6 @@ fn common_name(name: &str) -> DistinguishedName {
 }
 
 /// `ring` has assembly for P-256, but not for rcgen's default curve, whose signature would dominate a TLS handshake.
-fn generate_key() -> Result<KeyPair, rcgen::Error> {
+pub(crate) fn generate_key() -> Result<KeyPair, rcgen::Error> {
     KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
 }

@@ -9,6 +9,7 @@
 //! service decides which roles may call it, and gets a request's [`AuthenticatedPeer`] from [`peer`].
 
 mod accept;
+mod by_name;
 mod ca_file;
 mod certificate;
 mod connect;
@@ -36,6 +37,7 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use tokio::sync::Semaphore;
 
 pub use self::accept::{Incoming, PortKind};
+pub use self::by_name::NamedCertificate;
 pub use self::ca_file::{CaFile, Protocol};
 pub use self::certificate::{AuthenticatedPeer, Certificate, ParseCertificateError, host};
 pub use self::connection::{Connection, ConnectionInfo, peer};
@@ -68,6 +70,7 @@ struct Shared {
     roles: &'static [Role],
     /// Loaded for each connection, so a reload applies from the next connection.
     current: ArcSwap<TlsMaterial>,
+    named: Arc<by_name::NamedCertificates>,
     /// Why the current files are not in use.
     reload_error: ArcSwapOption<String>,
     /// The number of times that the files have been polled for changes.
@@ -98,8 +101,10 @@ impl Tls {
         if source.is_unset()? {
             return Ok(Tls::plaintext());
         }
-        let material = TlsMaterial::from_pem(source.read()?, roles)?;
+        let named = Arc::default();
+        let material = TlsMaterial::from_pem(source.read()?, roles, &named)?;
         let shared = Shared {
+            named,
             source,
             mode,
             roles,

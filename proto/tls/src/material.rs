@@ -9,9 +9,11 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, ParsedCertificate, VerifierBuilderError, WebPkiClientVerifier};
+use rustls::sign::CertifiedKey;
 use rustls::version::TLS13;
 use rustls::{CertificateError, CipherSuite, ClientConfig, RootCertStore, ServerConfig};
 
+use crate::by_name::{ACME_PROTOCOL, NamedCertificates, Resolver};
 use crate::certificate::{Certificate, format_time};
 use crate::files::{LoadError, PemContents};
 use crate::identity::{Identity, Role};
@@ -59,7 +61,11 @@ pub(crate) fn root_store(authorities: &[Certificate]) -> Result<RootCertStore, r
 impl TlsMaterial {
     /// Parses the files, and checks that they match, that the certificate has one of `roles`, and that a trusted CA
     /// signed it.
-    pub(crate) fn from_pem(contents: PemContents, roles: &[Role]) -> Result<TlsMaterial, LoadError> {
+    pub(crate) fn from_pem(
+        contents: PemContents,
+        roles: &[Role],
+        named: &Arc<NamedCertificates>,
+    ) -> Result<TlsMaterial, LoadError> {
         let chain = Certificate::parse_pem(&contents.cert).map_err(|error| LoadError::Certificate("cert", error))?;
         let authorities = Certificate::parse_pem(&contents.ca).map_err(|error| LoadError::Certificate("ca", error))?;
         let key = PrivateKeyDer::from_pem_slice(&contents.key).map_err(LoadError::Key)?;
@@ -102,20 +108,21 @@ impl TlsMaterial {
                 PrivateKeyDer::from_pem_slice(key).map_err(LoadError::Key)?,
             ),
         };
-        let public_config = |protocol: &[u8]| {
-            let ders = public_chain.iter().map(|cert| cert.der().clone()).collect();
-            let config = server_builder().with_no_client_auth().with_single_cert(ders, public_key.clone_key());
-            let mut config = config.map_err(LoadError::Mismatch)?;
-            config.alpn_protocols = vec![protocol.to_vec()];
-            Ok(Arc::new(config))
+        let public_ders = public_chain.iter().map(|cert| cert.der().clone()).collect();
+        let default = CertifiedKey::from_der(public_ders, public_key, &provider()).map_err(LoadError::Mismatch)?;
+        let resolver = Arc::new(Resolver { named: Arc::clone(named), default: Arc::new(default) });
+        let public_config = |protocols: &[&[u8]]| {
+            let mut config = server_builder().with_no_client_auth().with_cert_resolver(resolver.clone());
+            config.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
+            Arc::new(config)
         };
         Ok(TlsMaterial {
             expiry: certificate.not_after.min(public_chain[0].not_after),
             client: Arc::new(client),
             internal: internal_config(verifier().build())?,
             internal_optional_auth: internal_config(verifier().allow_unauthenticated().build())?,
-            grpc: public_config(b"h2")?,
-            http: public_config(b"http/1.1")?,
+            grpc: public_config(&[b"h2"]),
+            http: public_config(&[b"http/1.1", ACME_PROTOCOL]),
             is_signed_by_first_ca: verify_chain(&ders, &first_ca, time).is_ok(),
             certificate,
             identity,

@@ -82,7 +82,7 @@ impl Shared {
                 Ok(()) => Err(error),
                 Err(_) => Ok(()),
             })?;
-            TlsMaterial::from_pem(contents, self.roles)
+            TlsMaterial::from_pem(contents, self.roles, &self.named)
         };
         match result.and_then(load) {
             Ok(material) => {

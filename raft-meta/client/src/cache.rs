@@ -61,10 +61,18 @@ pub struct LocalState {
     pub fence: Option<Fence>,
     /// Set until the router knows whether this cluster replaces a lost one.
     pub is_searching: bool,
+    /// Set while `dnc server` withholds CLEAR, because it cannot read its backup location since it started.
+    pub may_be_replaced: bool,
+    /// Set while the setup link of `dnc server` is unused, so that the server may still be restored.
+    pub awaits_setup: bool,
 }
 
 impl CatalogSnapshot {
     fn new(catalog: Catalog, view: Arc<View>, too_old: Option<ReleaseTooOldError>, local: LocalState) -> Arc<Self> {
+        let view = match view.may_be_replaced == local.may_be_replaced {
+            true => view,
+            false => Arc::new(View { may_be_replaced: local.may_be_replaced, ..View::clone(&view) }),
+        };
         Arc::new(Self { fence: catalog.fence().or(local.fence), catalog, view, too_old, local })
     }
 
@@ -74,7 +82,12 @@ impl CatalogSnapshot {
         let catalog = &self.catalog;
         let is_undecided =
             self.local.is_searching && catalog.restored.is_none() && catalog.non_empty_reason().is_none();
-        is_undecided || catalog.awaits_restore() || catalog.restoring.is_some()
+        // A new server's default policies are no sign of use.
+        let is_unused = || catalog.last_ids.version == 0 && catalog.tenants.len() == 1 && catalog.keys.all.is_empty();
+        is_undecided
+            || (self.local.awaits_setup && is_unused())
+            || catalog.awaits_restore()
+            || catalog.restoring.is_some()
     }
 }
 

@@ -50,6 +50,7 @@ const DISCOVERY_WARN_AFTER: Duration = Duration::from_secs(10);
 const DISCOVERY_GRACE_PERIOD: Duration = Duration::from_millis(100);
 /// The timeout for a voter to accept a watch.
 const OPEN_WATCH_TIMEOUT: Duration = Duration::from_secs(2);
+const ANNOUNCEMENT_TIMEOUT: Duration = Duration::from_millis(500);
 /// The size limit of an encoded catalog or change.
 const MAX_MESSAGE_BYTES: usize = dnc_core::catalog::allowance::MAX_CATALOG_MESSAGE_BYTES;
 /// The limit of cached connections, including those opened for leader hints.
@@ -351,6 +352,23 @@ impl MetaClient {
 
     /// Opens a watch on a voter for the changes after `revision`.
     pub(crate) async fn watch(&self, address: &str, revision: u64) -> Result<Streaming<WatchEvent>, Status> {
+        self.open_watch(address, revision, /* is_staying */ true).await
+    }
+
+    /// Tells every voter that this router is shutting down, with a last watch. Call it once its own watch has ended.
+    pub async fn announce_shutdown(&self, revision: u64) {
+        let addresses = self.addresses();
+        let watches = addresses.iter().map(|address| self.open_watch(address, revision, /* is_staying */ false));
+        // A voter that misses this is overruled by the others.
+        let _ = timeout(ANNOUNCEMENT_TIMEOUT, futures::future::join_all(watches)).await;
+    }
+
+    async fn open_watch(
+        &self,
+        address: &str,
+        revision: u64,
+        is_staying: bool,
+    ) -> Result<Streaming<WatchEvent>, Status> {
         let cluster = self.cluster().map_or(String::new(), format_cluster_id);
         let release = || Some(release_to_proto(&Release::current()));
         let router = self.inner.state.lock().router.clone();
@@ -360,6 +378,7 @@ impl MetaClient {
             ago_ms: 0,
             clock_off_ms: clock_offset_ms(),
             certificate_ends_ms: self.inner.tls.expires_at_ms(),
+            is_expected: is_staying,
         });
         let request = self.request(WatchRequest { revision, cluster, router });
         let mut service = self.service(address).map_err(Status::unavailable)?;

@@ -31,7 +31,7 @@ const ADVICE = {
   additions_lost: 'Upload them with “Add to the current list”.',
   subscription_undecided: 'To subscribe it, select Lists.',
   results_not_kept: 'Scrub the file again for new results.',
-  legal_hold: 'The hold is in the settings of the audit log.',
+  legal_hold: 'The hold is on the page Evidence.',
 };
 
 /** Sentences that replace the message. @type {Wordings} */
@@ -39,7 +39,7 @@ const MESSAGES = {
   line_types_missing:
     'Every number counts as wireless, because the tenant is not subscribed to a current list of line types. You can add them under DNC lists.',
   list_unchanged: (it) =>
-    `This file is identical to the list dated ${date(it.date)}, or to a part of it, so it keeps that date. Download the current list. If it really has not changed, the person who runs dnc can confirm that.`,
+    `This file is identical to the list dated ${date(it.date)}, or to a part of it, so it keeps that date. Download the current list.`,
   no_final_line_ending: 'A file has no final line ending, so the download may have been cut off.',
   list_may_be_incomplete: ({ areas }) =>
     `The list may be incomplete: it has no number in exchanges 900 to 999 of area code ${listed(areas)}, as if the download was cut off. Missing numbers show as safe to call, so download the file again and compare its size.`,
@@ -51,7 +51,7 @@ const MESSAGES = {
 const FIELDS = {
   recovery_file: 'The file',
   smtp_url: '“Mail server”',
-  webhook_url: '“Slack webhook URL”',
+  webhook_url: '“Chat webhook URL”',
   heartbeat_url: '“Heartbeat URL”',
   phone_number: 'Phone number',
   since: 'Date',

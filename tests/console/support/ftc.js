@@ -28,6 +28,7 @@ export async function ftcMock(t, files) {
   const urlOf = (file) => `${new URL(mock.url).origin}/full/${file.name}`;
   const operations = {
     Login(given) {
+      if (mock.loginCode) return result(mock.loginCode);
       if (given('enumCertify') !== 'Agree') return result('CertificationNotAgreed');
       const isValid = given('strCoPwd') === 'a&lt;b&amp;c' && given('userType') === 'Downloader';
       return isValid ? result('LoginOK', token) : result('LoginFailed');
@@ -46,6 +47,8 @@ export async function ftcMock(t, files) {
     const given = (element) => body.match(new RegExp(`<${element}>(.*?)</${element}>`))?.[1];
     if (!operations[name] || !body.includes(`<${name} xmlns="${NAMESPACE}">`)) return response.writeHead(404).end();
     mock.calls.push(name);
+    if (mock.faults?.length)
+      return response.writeHead(500).end(`<soap:Fault><faultstring>${mock.faults.shift()}</faultstring></soap:Fault>`);
     let content = result(name === 'Login' ? 'InvalidCompanyID' : 'InvalidSessionToken');
     if (given('strCoID') === LOGIN.organization_id && (name === 'Login' || given('strSessionToken') === token))
       content = operations[name](given);

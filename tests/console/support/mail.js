@@ -9,7 +9,7 @@ import { SMTPServer } from 'smtp-server';
 
 import { temporaryFolder } from './server.js';
 
-/** Accepts mail only after STARTTLS and a login. */
+/** Accepts mail only after STARTTLS, a greeting with a name and a login. It has no mailbox named `gone`. */
 export async function mailServer(t) {
   const [messages, folder] = [[], temporaryFolder()];
   const certificate = 'req -x509 -newkey rsa:2048 -nodes -keyout key.pem -out cert.pem -subj /CN=mail';
@@ -21,6 +21,8 @@ export async function mailServer(t) {
     disableReverseLookup: true,
     onAuth: ({ username, password }, _, done) =>
       done(password === 'mail secret' ? null : new Error('no'), { user: username }),
+    onRcptTo: ({ address }, { hostNameAppearsAs }, done) =>
+      done(address.startsWith('gone@') || hostNameAppearsAs.startsWith('[') ? new Error('no such user') : null),
     async onData(stream, _, done) {
       messages.push(Buffer.from((await text(stream)).split('\r\n\r\n')[1], 'base64').toString());
       done();

@@ -81,7 +81,7 @@ export class Server extends Router {
   async restarts(work) {
     const { length } = this.child.said;
     await work();
-    await until('the server has restarted', () => this.child.said.includes('ready:', length));
+    await until('the server has restarted', () => this.child.said.includes('ready: data', length));
   }
 
   backedUp() {

@@ -20,6 +20,7 @@ declare namespace Api {
     'GET /api/v1/dnc/audit/evidence': NumberEvidence;
     'GET /api/v1/dnc/audit/records': AuditRecords;
     'GET /api/v1/dnc/audit/records/{id}/proof': Record<string, unknown>;
+    'GET /api/v1/dnc/certificate': ServerCertificate;
     'GET /api/v1/dnc/coverage': TenantCoverage;
     'GET /api/v1/dnc/exemptions': FoundExemptions;
     'GET /api/v1/dnc/exemptions/{phone}': Exemptions;
@@ -30,6 +31,7 @@ declare namespace Api {
     'GET /api/v1/dnc/keys': Keys;
     'GET /api/v1/dnc/layouts': ListLayoutsResponse;
     'GET /api/v1/dnc/policies': Policies;
+    'GET /api/v1/dnc/policies/law': LawTable;
     'GET /api/v1/dnc/readiness': Readiness;
     'GET /api/v1/dnc/reassigned/due': DueNumbers;
     'GET /api/v1/dnc/registries': Registries;
@@ -45,21 +47,27 @@ declare namespace Api {
     'GET /api/v1/dnc/suppression': Suppressions;
     'GET /api/v1/dnc/suppression/rules': Rules;
     'GET /api/v1/dnc/tenants': Tenants;
+    'GET /api/v1/dnc/usage': Usage;
     'GET /api/v1/dnc/users': UserList;
     'GET /api/v1/dnc/webhooks': Webhooks;
     'GET /api/v1/dnc/webhooks/{name}/deliveries': DeliveryLog;
     'GET /api/v1/session': SessionInfo;
     'GET /api/v1/session/provider': IdentityProvider;
+    'PATCH /api/v1/dnc/audit/policy': AuditPolicy;
     'PATCH /api/v1/dnc/policies': Policies;
     'PATCH /api/v1/dnc/registries/{id}': Registry;
     'PATCH /api/v1/dnc/settings': TenantSettings;
     'PATCH /api/v1/dnc/sign-in-policy': SignInPolicy;
+    'PATCH /api/v1/dnc/tenants': AllTenantsResult;
     'PATCH /api/v1/dnc/tenants/{name}': Tenant;
     'PATCH /api/v1/dnc/users/{name}': User;
     'PATCH /api/v1/dnc/webhooks/{name}': CreatedWebhook;
     'POST /api/v1/cluster/alerts/test': AlertTest;
     'POST /api/v1/cluster/backups': BackupResult;
     'POST /api/v1/cluster/backups/confirm': RestoreConfirmed;
+    'POST /api/v1/cluster/backups/confirm-key': BackupKeyConfirmed;
+    'POST /api/v1/cluster/backups/reinstate': Reinstated;
+    'POST /api/v1/cluster/backups/restore': BackupResult;
     'POST /api/v1/cluster/backups/take-over': TakenOver;
     'POST /api/v1/cluster/backups/verify': BackupResult;
     'POST /api/v1/cluster/clock/confirm': ConfirmedClock;
@@ -74,6 +82,7 @@ declare namespace Api {
     'POST /api/v1/dnc/import': Import;
     'POST /api/v1/dnc/keys': CreatedKey;
     'POST /api/v1/dnc/keys/{id}/rotate': CreatedKey;
+    'POST /api/v1/dnc/policies/law/import': LawTableChange;
     'POST /api/v1/dnc/reassigned/upload': UploadResult;
     'POST /api/v1/dnc/registries': Registry;
     'POST /api/v1/dnc/registries/{id}/discard': DiscardVersionResponse;
@@ -107,7 +116,11 @@ declare namespace Api {
     'POST /api/v1/session/token': SessionTokens;
     'POST /api/v1/setup': SetupStatus;
     'PUT /api/v1/cluster/alerts': AlertSettings;
+    'PUT /api/v1/cluster/findings/{id}/acknowledgment': Finding;
+    'PUT /api/v1/cluster/server/bucket-key': ServerStorage;
     'PUT /api/v1/cluster/server/location': ServerStorage;
+    'PUT /api/v1/cluster/server/not-replaced': ServerStorage;
+    'PUT /api/v1/cluster/server/public-name': ServerCertificate;
     'PUT /api/v1/dnc/layouts/{name}': SavedLayout;
     'PUT /api/v1/dnc/registries/{id}/ftc': FtcConnection;
     'PUT /api/v1/dnc/reports/policy-document': PolicyDocument;
@@ -216,7 +229,9 @@ declare namespace Api {
     recovery_point: string | null;
   }
   interface ServerStorage {
+    confirmed_not_replaced: boolean;
     disconnected: boolean;
+    free_bytes?: number | null;
     location: string;
     missing_changes: string;
     missing_changes_command: string;
@@ -225,6 +240,8 @@ declare namespace Api {
     previous_location: string;
     problem: string;
     recovery_file_saved: boolean;
+    total_bytes?: number | null;
+    unread_since_start: boolean;
   }
   interface ClusterShards {
     revision: number;
@@ -282,6 +299,12 @@ declare namespace Api {
     diagnostics?: Array<Diagnostic>;
     omissions?: Array<string>;
     records: Array<AuditRecord>;
+  }
+  interface ServerCertificate {
+    ca: string;
+    expires_at: string | null;
+    problem: string;
+    public_name: string;
   }
   interface TenantCoverage {
     lists: Array<ListCoverage>;
@@ -356,6 +379,12 @@ declare namespace Api {
     state_laws: Array<StateLaw>;
     state_rules: string;
     state_waivers: Array<StateWaiver>;
+    version: string;
+  }
+  interface LawTable {
+    imported: boolean;
+    reviewed_on: string;
+    text: string;
     version: string;
   }
   interface Readiness {
@@ -464,6 +493,11 @@ declare namespace Api {
     revision: number;
     tenants: Array<Tenant>;
   }
+  interface Usage {
+    end_date: string;
+    start_date: string;
+    tenants: Array<TenantUsage>;
+  }
   interface UserList {
     users: Array<User>;
   }
@@ -486,6 +520,18 @@ declare namespace Api {
     authorization_endpoint: string;
     end_session_endpoint?: string | null;
     parameters: Record<string, string>;
+  }
+  interface AuditPolicy {
+    hold: string | null;
+    keep_calls_days: number;
+    keep_changes_days: number;
+    keep_checks_days: number;
+    recording: string;
+  }
+  interface AllTenantsResult {
+    applied: number;
+    failed: number;
+    failures: Record<string, string>;
   }
   interface Tenant {
     closed?: boolean;
@@ -523,6 +569,12 @@ declare namespace Api {
   interface RestoreConfirmed {
     backup_id: string;
     revision: number;
+  }
+  interface BackupKeyConfirmed {
+    key: string;
+  }
+  interface Reinstated {
+    cluster_ids: Array<string>;
   }
   interface TakenOver {
     audit_log_open: boolean;
@@ -639,6 +691,14 @@ declare namespace Api {
     key?: ApiKey | null;
     notes?: Array<string>;
     secret: string;
+  }
+  interface LawTableChange {
+    applied: boolean;
+    changes: Array<LawRowsChange>;
+    imported: boolean;
+    loosens: boolean;
+    previous_version: string;
+    version: string;
   }
   interface DiscardVersionResponse {
     revision: number;
@@ -761,6 +821,17 @@ declare namespace Api {
     problem: string;
     state: string;
   }
+  interface Finding {
+    acknowledgment?: Acknowledgment | null;
+    code: string;
+    fix: string;
+    id?: string;
+    message: string;
+    params?: Record<string, Param>;
+    severity: string;
+    subject: string | null;
+    tenant: string | null;
+  }
   interface SavedLayout {
     layout?: Layout | null;
     name: string;
@@ -879,22 +950,16 @@ declare namespace Api {
     shard: number;
     suppressions: number;
   }
-  interface Finding {
-    code: string;
-    fix: string;
-    message: string;
-    params?: Record<string, Param>;
-    severity: string;
-    subject: string | null;
-    tenant: string | null;
-  }
   interface ClusterMember {
     address: string;
     certificate_ends_at?: string | null;
+    disk_bytes?: number | null;
+    disk_usable_bytes?: number | null;
     id?: number | null;
     level: number;
     role: string;
     round_trip_ms?: number | null;
+    silent_s?: number | null;
     version: string;
   }
   interface ClusterNode {
@@ -946,13 +1011,6 @@ declare namespace Api {
     opt_outs: number;
     starts_at: string;
     unknown: number;
-  }
-  interface AuditPolicy {
-    hold: string | null;
-    keep_calls_days: number;
-    keep_changes_days: number;
-    keep_checks_days: number;
-    recording: string;
   }
   interface EvidenceCall {
     assumed: boolean;
@@ -1268,6 +1326,20 @@ declare namespace Api {
     source?: string;
     suppression_id?: string;
   }
+  interface TenantUsage {
+    active_opt_outs: number;
+    checks: number;
+    clear: number;
+    closed: boolean;
+    keys: number;
+    layouts: number;
+    listed: number;
+    opt_outs_added: number;
+    tenant: string;
+    unknown: number;
+    users: number;
+    webhooks: number;
+  }
   interface ParkedEvent {
     event_id: string;
     parked_at: string;
@@ -1385,6 +1457,13 @@ declare namespace Api {
     rows: Array<PreviewRow>;
     whole: boolean;
   }
+  interface LawRowsChange {
+    added: Array<string>;
+    kind: string;
+    loosens: boolean;
+    place: string;
+    removed: Array<string>;
+  }
   interface ScrubTablePreview {
     columns: Array<string>;
     excluded_rows?: number;
@@ -1416,6 +1495,11 @@ declare namespace Api {
     campaign_id?: string;
     country_code?: string;
     remove_released?: boolean;
+  }
+  interface Acknowledgment {
+    acknowledged_at: string;
+    principal: string;
+    reason: string;
   }
   interface ExemptionMonths {
     inquiry: number;

@@ -22,15 +22,10 @@ use clap::Subcommand;
 use self::wait::WaitArgs;
 use crate::args::ClientArgs;
 
-/// Arguments of `dnc cluster`.
-#[derive(clap::Args)]
-pub struct ClusterArgs {
-    #[command(subcommand)]
-    command: ClusterCommand,
-}
-
+// The subcommands of `dnc cluster` that are clients of a running cluster.
 #[derive(Subcommand)]
-enum ClusterCommand {
+#[expect(private_interfaces, reason = "only clap builds the variants")]
+pub enum ClusterCommand {
     /// Show cluster health, any problems, and how to fix them.
     ///
     /// Exit code 0: healthy. 1: unhealthy. 2: the status could not be retrieved.
@@ -208,9 +203,9 @@ struct PreviewArgs {
     client_args: ClientArgs,
 }
 
-pub fn run(args: ClusterArgs) -> crate::CommandFuture {
+pub fn run(command: ClusterCommand) -> crate::CommandFuture {
     Box::pin(async move {
-        match args.command {
+        match command {
             ClusterCommand::Status { client_args } => return show::status(&client_args).await,
             ClusterCommand::Nodes { client_args } => show::nodes(&client_args).await?,
             ClusterCommand::Shards { client_args } => show::shards(&client_args).await?,

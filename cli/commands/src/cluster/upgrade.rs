@@ -54,7 +54,8 @@ pub fn print_members(members: &[ClusterMember]) -> Result<()> {
     let row = |member: &ClusterMember| {
         let version = if member.version.is_empty() { "unknown".into() } else { member.version.clone() };
         let id = member.id.map_or_else(|| "-".into(), |id| id.to_string());
-        vec![member.role.clone(), id, member.address.clone(), version, member.level.to_string()]
+        let silence = member.silent_s.map_or_else(String::new, |seconds| format!(" (last seen {seconds} s ago)"));
+        vec![member.role.clone(), id, member.address.clone() + &silence, version, member.level.to_string()]
     };
     let rows = members.iter().map(row);
     output::table(&["ROLE", "ID", "ADDRESS", "RELEASE", "FEATURE LEVEL"], rows)

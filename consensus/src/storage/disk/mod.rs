@@ -46,6 +46,15 @@ pub struct DiskOptions {
 #[derive(Clone, Default)]
 pub struct DiskMonitor {
     problem: Arc<RwLock<Option<DiskProblem>>>,
+    capacity: Arc<RwLock<DiskCapacity>>,
+}
+
+/// Both are 0 until the disk has been sampled.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct DiskCapacity {
+    pub total_bytes: u64,
+    /// The space that is left before the disk counts as full.
+    pub usable_bytes: u64,
 }
 
 // === impl DiskOptions ===
@@ -62,6 +71,10 @@ impl DiskMonitor {
     /// Describes the disk's current problem, or returns `None` if it is healthy.
     pub fn problem(&self) -> Option<String> {
         self.problem.read().as_ref().map(ToString::to_string)
+    }
+
+    pub fn capacity(&self) -> DiskCapacity {
+        *self.capacity.read()
     }
 
     /// Opens the store in `dir`. If the disk is too full for that, logs an error and waits for free space.
@@ -116,6 +129,10 @@ impl DiskMonitor {
             ticks.tick().await;
             let store = host.store().clone();
             let Ok(observation) = spawn_blocking(move || sample_disk(&store)).await else { continue };
+            if let Some(space) = observation.space {
+                let usable_bytes = space.free.saturating_sub(required_free_bytes(space, options));
+                *self.capacity.write() = DiskCapacity { total_bytes: space.total, usable_bytes };
+            }
             let problem = health.observe(started.elapsed(), &observation, options).cloned();
             let previous = std::mem::replace(&mut *self.problem.write(), problem.clone());
             report_unhealthy(problem.is_some());

@@ -29,6 +29,8 @@ pub struct View {
     pub rules: Arc<RuleSet>,
     /// Whether opt-outs may be missing because a restore is pending or unconfirmed.
     pub restore_unconfirmed: bool,
+    /// Whether this router cannot tell yet if another server has replaced it. No catalog sets this.
+    pub may_be_replaced: bool,
     /// For each shard, whether it may lack opt-outs because its recovery is unconfirmed. Empty if none is.
     pub unconfirmed_shards: Vec<bool>,
 }
@@ -87,6 +89,7 @@ impl View {
             tenants: catalog.tenants.clone(),
             rules,
             restore_unconfirmed,
+            may_be_replaced: false,
             unconfirmed_shards: shard_flags(&catalog.recoveries.unconfirmed_shards(), catalog.shard_map.shards()),
         }
     }

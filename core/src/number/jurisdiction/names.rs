@@ -30,6 +30,12 @@ impl Jurisdiction {
         INDEX.get(&normalize(name)).copied()
     }
 
+    /// The name of a state or province.
+    pub fn state_name(self) -> Option<&'static str> {
+        let code = self.to_string();
+        STATES.split(',').find_map(|row| row.strip_prefix(&code)?.strip_prefix(' ').filter(|_| code.contains('-')))
+    }
+
     /// A country by its name, such as `United Kingdom`.
     pub fn country_named(name: &str) -> Option<Jurisdiction> {
         static INDEX: LazyLock<NameIndex> = LazyLock::new(|| index(COUNTRIES));

@@ -45,7 +45,7 @@ pub(super) fn write_all(edits: Vec<Edit>, writer: &mut EntryWriter<'_, '_>) -> R
                 writer.put_ended_exemption(key_of(number, &entry), entry, removal)
             }
             Edit::Answers(tenant, number, log, events) => {
-                writer.put_answers(tenant, number, &log);
+                writer.put_answers(tenant, number, &log)?;
                 events.into_iter().for_each(|event| writer.audit(tenant, number, None, || event));
             }
             Edit::SetRepeats(key, versions) => writer.update_and_log(key, &versions[0], &versions[1])?,

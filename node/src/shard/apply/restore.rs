@@ -51,7 +51,7 @@ impl Shard {
                 }
                 Record::Answers { tenant, number, answers } => {
                     let mut log = crate::shard::reassigned::answers(writer.state(), tenant, number)?;
-                    log.merge(&answers).then(|| writer.put_answers(tenant, number, &log)).is_some()
+                    log.merge(&answers).then(|| writer.put_answers(tenant, number, &log)).transpose()?.is_some()
                 }
                 Record::Job(job) => jobs.put(&job, &mut writer).map(|()| false)?,
                 Record::Counts { tenant, day, counts } => {

@@ -23,7 +23,8 @@
 //! | `i` tenant id | the record of a job (an import or scrub) |
 //! | `I` tenant kind started-ms id | (index of `i`, newest first) |
 //! | `K` tenant kind | the size of the records in `i` |
-//! | `R` tenant number | answers about the reassignment of a number |
+//! | `R` tenant number | answers about the reassignment of a number, or their codes |
+//! | `D` tenant code | a deactivation that many numbers share |
 //! | `x` tenant number | recent call attempts |
 //! | `X` due-ms log index | the keys of `x` that one command wrote, for their expiry |
 //! | `Z` | the last key of `X` that was swept |
@@ -112,6 +113,7 @@ pub const JOURNAL: u8 = b'j';
 /// The journal's start and size.
 pub const JOURNAL_EXTENT: u8 = b'J';
 const ANSWERS: u8 = b'R';
+const ANSWER_CODE: u8 = b'D';
 const JOB: u8 = b'i';
 const JOB_BY_TIME: u8 = b'I';
 const JOB_BYTES: u8 = b'K';
@@ -346,6 +348,10 @@ pub fn answers(tenant: TenantId, number: PhoneNumber) -> Vec<u8> {
     KeyBuilder::new(ANSWERS).u32(tenant.0).number(number).0
 }
 
+pub fn answer_code(tenant: TenantId, code: u16) -> Vec<u8> {
+    KeyBuilder::new(ANSWER_CODE).u32(tenant.0).u32(code.into()).0
+}
+
 pub fn parse_answers(key: &[u8]) -> Result<(TenantId, PhoneNumber), ShardError> {
     let mut reader = KeyReader::new(key, 1);
     Ok((TenantId(reader.u32()?), reader.number()?))
@@ -389,6 +395,7 @@ pub fn shared_value(name: SharedValueName) -> Vec<u8> {
         SharedValueName::BackupStart => vec![SHARED_VALUE, b'b'],
         SharedValueName::UnbrokenService => vec![SHARED_VALUE, b'u'],
         SharedValueName::Alerts => vec![SHARED_VALUE, b'n'],
+        SharedValueName::Acknowledgments => vec![SHARED_VALUE, b'k'],
         SharedValueName::DeliveryPage(page) => KeyBuilder::new(SHARED_VALUE).byte(b'D').u32(page).0,
         SharedValueName::InboundActivityPage(page) => KeyBuilder::new(SHARED_VALUE).byte(b'I').u32(page).0,
     }

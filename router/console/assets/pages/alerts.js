@@ -28,7 +28,7 @@ function fields(it) {
       hint: it.smtp_user && 'unchanged',
       autocomplete: 'new-password',
     }),
-    field('Slack webhook URL', 'webhook_url', { type: 'url', value: it.webhook_url }),
+    field('Chat webhook URL', 'webhook_url', { type: 'url', hint: 'Slack, Teams or Discord', value: it.webhook_url }),
     field('Heartbeat URL', 'heartbeat_url', { type: 'url', value: it.heartbeat_url }),
   ];
 }
@@ -52,7 +52,7 @@ function destinations(it) {
   const host = (/** @type {string} */ url) => (isAdmin() ? url && new URL(url).host : 'Only an admin can see this');
   const rows = [
     ['Email', it.smtp_url && it.recipients.join(', ')],
-    ['Slack webhook', host(it.webhook_url)],
+    ['Chat webhook', host(it.webhook_url)],
     ['Heartbeat', host(it.heartbeat_url)],
   ];
   return table('Destinations', rows, { Channel: ([name]) => name, Destination: ([, to]) => to || 'Off' });

@@ -1,7 +1,9 @@
-// What the pages that depend on the audit log say when it is not recording.
+// The state of the audit log on the pages that depend on it: whether it is recording, and its legal hold.
 
 import { call } from '../api.js';
-import { note } from '../ui.js';
+import { changes } from '../changes.js';
+import { may } from '../session.js';
+import { button, cardWith, field, hint, html, note } from '../ui.js';
 import { sentence } from '../words.js';
 
 /** @param {Page} page */
@@ -18,3 +20,42 @@ export const auditWarnings = (log) => [
   log?.open && log.policy.recording === 'off' ? note('warn', 'Checks are not being recorded for this tenant.') : '',
   log?.problem ? note('warn', sentence(log.problem)) : '',
 ];
+
+/** @param {Page} page @param {ReturnType<typeof auditStatus>} log */
+export function legalHold(page, log) {
+  const change = changes(page, () => log.refresh());
+  const set = (/** @type {string} */ hold) => call('PATCH /api/v1/dnc/audit/policy', { json: { hold }, seconds: 40 });
+  const place = () =>
+    change.ask(
+      {
+        title: 'Place a legal hold',
+        text: 'No record expires or can be erased until the hold is lifted.',
+        action: 'Place hold',
+        fields: field('Case or letter', 'hold', { required: true }),
+      },
+      ({ hold }) => set(hold).then(() => 'The hold is in place.'),
+    );
+  const lift = () =>
+    change.ask(
+      {
+        title: 'Lift the legal hold?',
+        text: 'Records that are past their retention are then deleted.',
+        action: 'Lift hold',
+        danger: true,
+      },
+      () => set('').then(() => 'The hold is lifted.'),
+    );
+  return () => {
+    const hold = log.value?.policy.hold;
+    return log.value?.open
+      ? cardWith(
+          'Legal hold',
+          may('dnc:write') ? (hold ? button('Lift the hold', lift) : button('Place a hold', place)) : '',
+          hold
+            ? html`<p>All records are kept for <b>${hold}</b>.</p>`
+            : hint('After a demand letter, place a hold first, so that no record is deleted.'),
+          change.view(),
+        )
+      : '';
+  };
+}

@@ -25,7 +25,7 @@ import {
   table,
 } from '../ui.js';
 import { BASES, UNDETERMINED, VIOLATIONS, listName, reasonText, ruleText, sentence } from '../words.js';
-import { auditStatus, auditWarnings } from './audit.js';
+import { auditStatus, auditWarnings, legalHold } from './audit.js';
 
 /** What the policies had against a check or a call, even if they only warned. @param {Record<string, string>} details */
 const warningsOf = ({ hours, hours_rule: rule, consent, state_findings: findings }) =>
@@ -110,6 +110,7 @@ function findingsOf({ reasons, warnings, assumed }) {
 export default function evidence(page) {
   const first = { phone_number: phone(takeHandover()) };
   const log = auditStatus(page);
+  const hold = legalHold(page, log);
   const history = page.task(async (signal, /** @type {Query} */ query) => ({
     query,
     ...(await call('GET /api/v1/dnc/audit/records', { query, signal, seconds: 60 })),
@@ -220,5 +221,6 @@ export default function evidence(page) {
       outcome(proving),
     ),
     history.value && file(history.value),
+    hold(),
   ];
 }

@@ -4,6 +4,7 @@ import { call, Failure } from '../api.js';
 import { companyFields, saveCompany } from '../company.js';
 import { dropZone } from '../files.js';
 import { newPassword, newPasswordFields, startSession } from '../password.js';
+import { keyFields } from '../remedies.js';
 import { card, field, folded, form, hint, html, note, outcome, shown, submit } from '../ui.js';
 import { sentence } from '../words.js';
 
@@ -27,9 +28,10 @@ export default function setup(page, token, enter) {
     await saveCompany(fields).catch(() => {});
     enter(info);
   });
-  const restore = page.task(async (_, /** @type {Fields} */ { location }) => {
+  const restore = page.task(async (_, /** @type {Fields} */ fields) => {
+    delete fields.sure;
     if (files.length !== 1 || files[0].size > MAX_FILE_BYTES) throw new Failure('Choose the recovery file.');
-    last = await step({ recovery_file: await files[0].text(), location });
+    last = await step({ recovery_file: await files[0].text(), ...fields });
   });
 
   const adminForm = () =>
@@ -52,6 +54,11 @@ export default function setup(page, token, enter) {
         (fields) => restore.once(fields),
         dropZone('dnc-recovery.json', files, (given) => [(files = given), page.draw()]),
         field('Where the backups are now, if they have moved', 'location'),
+        folded(
+          "If the bucket's key or endpoint has changed",
+          keyFields(),
+          field('Endpoint', 'endpoint', { type: 'url' }),
+        ),
         field('The old server is lost or permanently shut down', 'sure', { type: 'checkbox', required: true }),
         submit('Restore'),
       ),

@@ -93,11 +93,13 @@ async fn remove(exchange: &mut Exchange<'_>, list: &str) -> Result<(), AdapterEr
 async fn status(exchange: &mut Exchange<'_>, list: &str) -> Result<Response, AdapterError> {
     let (ticket, tenant) = admit(exchange, &LOGIN_ENDPOINT)?;
     let (integrations, numbers) = (exchange.integrations, parse_numbers(list, /* skips_invalid */ false)?);
-    if integrations.services().cluster.snapshot().view.restore_unconfirmed {
-        return Err(AdapterError::new(
-            FailureKind::Unavailable,
-            "opt-outs may be missing until the cluster's restore is confirmed",
-        ));
+    let view = &integrations.services().cluster.snapshot().view;
+    if view.restore_unconfirmed || view.may_be_replaced {
+        let until = match view.restore_unconfirmed {
+            true => "the cluster's restore is confirmed",
+            false => "the server has read its backup location",
+        };
+        return Err(AdapterError::new(FailureKind::Unavailable, format!("opt-outs may be missing until {until}")));
     }
     if numbers.len() > MAX_STATUS_NUMBERS {
         return Err(exchange.too_large(format!("status takes at most {MAX_STATUS_NUMBERS} numbers")));

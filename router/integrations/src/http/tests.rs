@@ -337,6 +337,14 @@ async fn a_vapi_contact_is_eligible_only_if_the_gate_allows_its_one_number() {
         let response = send(&router, "POST", &url, &[("x-vapi-secret", key)], &body).await;
         assert_eq!(response, ok(&json!({ "eligible": is_eligible }).to_string()), "{url} {body}");
     }
+    let status = async |key: &str, number: &str| {
+        let body = json!({ "message": predial(number) }).to_string();
+        send(&router, "POST", "/vapi/predial?errors=true", &[("x-vapi-secret", key)], &body).await.0
+    };
+    assert_eq!(
+        [status(&key, &clear).await, status(&key, &listed).await, status("wrong", &clear).await],
+        [200, 200, 401]
+    );
 }
 
 #[tokio::test]

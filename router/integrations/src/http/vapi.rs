@@ -1,10 +1,14 @@
 //! Vapi's `campaign.predial` webhook: the gate, with the contact's number in a JSON body.
 //!
-//! Every response is 200, and every doubt or failure is `"eligible": false`.
+//! Every doubt or failure is `"eligible": false`, with status 200. With `errors=true`, a failure has its own status, so that
+//! Vapi records the contact as failed instead of skipped. It places no call either way.
 
 use axum::Json;
 use axum::body::Body;
+use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use dnc_core::base::failure::FailureKind;
+use dnc_core::verdict::{Cause, Verdict};
 use dnc_pipeline::GateDecision;
 use serde::Deserialize;
 use serde_json::json;
@@ -13,7 +17,7 @@ use super::exchange::Exchange;
 use super::switch::{call_details, called_number};
 use crate::error::AdapterError;
 
-const PARAMS: &[&str] = &["key", "tenant", "brand", "campaign", "checked_by", "purpose", "technology"];
+const PARAMS: &[&str] = &["key", "tenant", "brand", "campaign", "checked_by", "purpose", "technology", "errors"];
 const PREDIAL: &str = "campaign.predial";
 
 #[derive(Deserialize)]
@@ -37,11 +41,16 @@ struct Person {
 }
 
 pub async fn respond(exchange: &mut Exchange<'_>, body: Body) -> Response {
-    let is_eligible = gate(exchange, body).await.unwrap_or_else(|error| {
-        exchange.record_error(&error);
-        false
-    });
-    Json(json!({ "eligible": is_eligible })).into_response()
+    let (status, is_eligible) = match gate(exchange, body).await {
+        Ok(is_eligible) => (StatusCode::OK, is_eligible),
+        Err(error) => (exchange.record_error(&error), false),
+    };
+    let status = if wants_errors(exchange) { status } else { StatusCode::OK };
+    (status, Json(json!({ "eligible": is_eligible }))).into_response()
+}
+
+fn wants_errors(exchange: &Exchange<'_>) -> bool {
+    exchange.params.text("errors") == "true"
 }
 
 async fn gate(exchange: &mut Exchange<'_>, body: Body) -> Result<bool, AdapterError> {
@@ -77,5 +86,8 @@ async fn gate(exchange: &mut Exchange<'_>, body: Body) -> Result<bool, AdapterEr
     };
     let GateDecision { allowed, result } = ticket.context(call_details(field))?.gate(number).await?;
     exchange.set_reason(result.evaluation.evaluation());
+    if result.evaluation.evaluation().verdict == Verdict::Unknown(Cause::Unavailable) && wants_errors(exchange) {
+        return Err(AdapterError::new(FailureKind::Unavailable, "the number cannot be checked now"));
+    }
     Ok(allowed)
 }

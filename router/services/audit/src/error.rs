@@ -61,6 +61,8 @@ pub enum Error {
         file: String,
         /// The underlying error message.
         cause: String,
+        /// Whether a bucket denied access.
+        is_key_rejected: bool,
     },
     /// A file of the archive is missing or was modified.
     ///

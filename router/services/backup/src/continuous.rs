@@ -30,6 +30,17 @@ impl Backups {
         self.status.lock().clone()
     }
 
+    /// Whether the location charges for requests.
+    pub(super) fn is_in_bucket(&self) -> bool {
+        self.options.place.starts_with("s3:")
+    }
+
+    /// Whether an idle router saves requests. Below feature level 7, release 0.4 may restore this cluster, and expects
+    /// the usual pace.
+    pub(super) fn polls_sparingly(&self) -> bool {
+        self.is_in_bucket() && self.cluster.snapshot().catalog.level >= dnc_core::base::release::LEVEL_7
+    }
+
     /// Records the change log error, or clears it with `None`. Only the first of consecutive errors is logged.
     pub(super) fn set_log_problem(&self, problem: Option<&Error>) {
         let problem = problem.map(Error::to_string);

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use dnc_clock as clock;
 use dnc_cluster::{SharedCluster, can_serve, commit};
 use dnc_core::base::ids::{RequestId, ShardId, VersionId};
-use dnc_core::base::release::{LEVEL_5, LEVEL_6};
+use dnc_core::base::release::{LEVEL_5, LEVEL_6, LEVEL_7};
 use dnc_core::catalog::{Catalog, Change, RestoreKind};
 use dnc_core::number::block::BlockId;
 use dnc_core::registry::{ContentSummary, Registry};
@@ -27,6 +27,7 @@ use uuid::Uuid;
 
 use super::catalog::{CATALOG_FILE, CatalogBackup};
 use super::change_log::Mark;
+use super::deactivations::DeactivationGroups;
 use super::error::Error;
 use super::lines::NameMap;
 use super::manifest::{
@@ -43,6 +44,7 @@ struct BackupWriter<'a> {
     progress: &'a Progress,
     name: String,
     shards: u32,
+    level: u32,
     files: Vec<BackupFile>,
 }
 
@@ -77,7 +79,15 @@ pub async fn run(
     let id = Uuid::now_v7();
     tracing::info!(name, revision = catalog.revision, "backup started");
     let shards = catalog.shard_map.shards();
-    let mut writer = BackupWriter { cluster, store, progress, name: name.to_owned(), shards, files: Vec::new() };
+    let mut writer = BackupWriter {
+        cluster,
+        store,
+        progress,
+        name: name.to_owned(),
+        shards,
+        level: catalog.level,
+        files: Vec::new(),
+    };
     writer.write_catalog(catalog).await?;
     let names = NameMap::from_catalog(catalog);
     for table in Table::ALL.into_iter().filter(|table| !table.needs_level_6() || catalog.level >= LEVEL_6) {
@@ -166,7 +176,7 @@ impl BackupWriter<'_> {
         let file = table_file(table);
         self.progress.start_step("writing", file);
         let mut sink = self.store.create(&self.name, file).await?;
-        let mut entries = 0;
+        let (mut entries, mut deactivations) = (0, DeactivationGroups::default());
         for shard in (0..self.shards).map(ShardId) {
             let mut after = None;
             loop {
@@ -178,9 +188,18 @@ impl BackupWriter<'_> {
                     return Err(Error::Unexpected);
                 };
                 let entries_before_page = entries;
-                for line in records.into_iter().filter_map(|record| names.encode_line(record)) {
+                let single = |record| if self.level >= LEVEL_7 { deactivations.offer(record) } else { Some(record) };
+                for line in records.into_iter().filter_map(single).filter_map(|record| names.encode_line(record)) {
                     sink.write(&line, self.progress).await?;
                     entries += 1;
+                }
+                let groups = (deactivations.is_full() || next.is_none()).then(|| deactivations.take_lines());
+                for group in groups.unwrap_or_default() {
+                    let numbers = 1 + group.steps.len() as u64;
+                    if let Some(line) = names.encode_deactivations(group) {
+                        sink.write(&line, self.progress).await?;
+                        entries += numbers;
+                    }
                 }
                 self.progress.add_entries_and_bytes(entries - entries_before_page, 0);
                 after = next;

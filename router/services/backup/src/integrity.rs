@@ -14,6 +14,9 @@ use super::{BackupStatus, Backups, Damage, Error, Integrity, Manifest, verify};
 const POLL_INTERVAL: Duration = Duration::from_secs(30);
 /// The shortest time between two checks, however often clients request one.
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
+/// Both, for an intact backup in a bucket, where a check takes dozens of paid requests.
+const BUCKET_POLL_INTERVAL: Duration = Duration::from_secs(900);
+const BUCKET_MIN_INTERVAL: Duration = Duration::from_secs(300);
 /// How long a client waits for the check that it requested.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(3);
 /// The pause after reading the log, as a multiple of the time it took. Reading a long log then takes about 1% of the
@@ -40,8 +43,10 @@ impl ReadSchedule {
 impl Backups {
     /// Like [`Self::status`], but first inspects the location, unless that takes more than a few seconds.
     pub async fn refreshed_status(&self) -> BackupStatus {
-        if self.status().expected_since_ms.is_some() {
-            let mut finished = self.checks_finished.subscribe();
+        let mut finished = self.checks_finished.subscribe();
+        let is_fresh =
+            self.is_intact_in_bucket() && finished.borrow().is_some_and(|at| at.elapsed() < BUCKET_MIN_INTERVAL);
+        if self.status().expected_since_ms.is_some() && !is_fresh {
             let requested_at = Instant::now();
             self.needs_check.notify_one();
             let _ = timeout(REFRESH_TIMEOUT, finished.wait_for(|started| *started >= Some(requested_at))).await;
@@ -65,9 +70,15 @@ impl Backups {
             if is_expected
                 && !matches!(self.status().integrity, Integrity::Unchecked | Integrity::Damaged { backup: None, .. })
             {
-                let _ = timeout(POLL_INTERVAL, self.needs_check.notified()).await;
+                let interval = if self.is_intact_in_bucket() { BUCKET_POLL_INTERVAL } else { POLL_INTERVAL };
+                let _ = timeout(interval, self.needs_check.notified()).await;
             }
         }
+    }
+
+    fn is_intact_in_bucket(&self) -> bool {
+        let status = self.status.lock();
+        self.is_in_bucket() && matches!(status.integrity, Integrity::Intact) && status.lost_key.is_none()
     }
 
     /// Returns `None` if the result was outdated before the check finished.

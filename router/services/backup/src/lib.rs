@@ -22,6 +22,7 @@ mod change_log;
 mod choose;
 mod continuous;
 mod create;
+mod deactivations;
 mod error;
 mod inspect;
 mod integrity;

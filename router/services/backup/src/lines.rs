@@ -22,6 +22,7 @@ use prost::Message;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::deactivations::DeactivationLine;
 use dnc_core::base::failure::InvalidField;
 use dnc_optouts::exempt;
 use dnc_optouts::suppress::{entry_to_proto, parse_number, parse_time, read_entry, request_id_or_new};
@@ -63,6 +64,9 @@ struct DailyCounts {
 struct NumberAnswers {
     phone_number: String,
     answers: dnc_core::optouts::reassigned::AnswerLog,
+    /// Further numbers with these answers, each as its difference from the one before.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    steps: Vec<u64>,
 }
 
 // === impl NameMap ===
@@ -105,7 +109,15 @@ impl NameMap {
 
     /// Encodes a record as a newline-terminated line. Returns `None` if its tenant or registry is unknown, which means
     /// that the record is newer than the catalog that the names came from.
-    pub fn encode_line(&self, mut record: Record) -> Option<Vec<u8>> {
+    pub fn encode_line(&self, record: Record) -> Option<Vec<u8>> {
+        self.encode(record, Vec::new())
+    }
+
+    pub fn encode_deactivations(&self, line: DeactivationLine) -> Option<Vec<u8>> {
+        self.encode(line.first, line.steps)
+    }
+
+    fn encode(&self, mut record: Record, steps: Vec<u64>) -> Option<Vec<u8>> {
         let tenant = self.tenants.get(&record.tenant())?.clone();
         let undo = record.removal_mut().and_then(|removal| Some(removal.as_ref()?.undo.clone())).unwrap_or_default();
         Some(match record {
@@ -134,7 +146,7 @@ impl NameMap {
             }),
             Record::Answers { number, answers, .. } => to_json_line(&Line {
                 tenant,
-                entry: NumberAnswers { phone_number: number.to_string(), answers },
+                entry: NumberAnswers { phone_number: number.to_string(), answers, steps },
                 import: None,
                 undo,
                 repeats: None,
@@ -144,7 +156,8 @@ impl NameMap {
     }
 
     /// Decodes one line of `table`. Active and removed opt-outs have separate tables. The error never quotes the line.
-    pub fn decode_line(&self, table: Table, line: &[u8]) -> Result<Record, String> {
+    pub fn decode_records(&self, table: Table, line: &[u8]) -> Result<Vec<Record>, String> {
+        let mut steps = Vec::new();
         let record = match table {
             Table::Active | Table::Removed => {
                 let Line { tenant, mut entry, import, undo, repeats }: Line<v1::Suppression> = parse(line)?;
@@ -164,9 +177,10 @@ impl NameMap {
                 Record::Exemption { number, exemption: Exemption { import, ..exemption }, removal }
             }
             Table::Answers => {
-                let Line { tenant, entry: NumberAnswers { phone_number, answers }, .. } = parse(line)?;
-                let number = parse_number(&phone_number).map_err(error_message)?;
-                Record::Answers { tenant: self.tenant_id(&tenant)?, number, answers }
+                let Line { tenant, entry, .. }: Line<NumberAnswers> = parse(line)?;
+                let number = parse_number(&entry.phone_number).map_err(error_message)?;
+                steps = entry.steps;
+                Record::Answers { tenant: self.tenant_id(&tenant)?, number, answers: entry.answers }
             }
             Table::Jobs => {
                 let Line { tenant, entry, .. }: Line<Job> = parse(line)?;
@@ -182,7 +196,10 @@ impl NameMap {
             (Table::Removed, Record::Suppression { removal, .. }) => removal.is_some(),
             _ => true,
         };
-        if matches_table { Ok(record) } else { Err("the entry belongs to another table".into()) }
+        if !matches_table {
+            return Err("the entry belongs to another table".into());
+        }
+        DeactivationLine { first: record, steps }.into_records().ok_or_else(|| "a step leads to no phone number".into())
     }
 
     fn tenant_id(&self, name: &str) -> Result<TenantId, String> {
@@ -247,6 +264,12 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    impl NameMap {
+        pub(crate) fn decode_line(&self, table: Table, line: &[u8]) -> Result<Record, String> {
+            self.decode_records(table, line).map(|mut records| records.remove(0))
+        }
+    }
 
     const MAX_TIME_MS: u64 = 200_000_000_000_000;
 

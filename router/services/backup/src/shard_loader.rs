@@ -106,10 +106,12 @@ impl<'a> ShardLoader<'a> {
                 .next_record()
                 .map_err(|error| Error::corrupt(&file.name, format!("line {} is not terminated", error.line)))?
             {
-                let decoded = self.source.names.decode_line(table, line);
-                let record = decoded.map_err(|error| Error::corrupt(&file.name, format!("line {line_no}: {error}")))?;
-                pending.push((record, line.len()));
-                entries += 1;
+                let decoded = self.source.names.decode_records(table, line);
+                let records =
+                    decoded.map_err(|error| Error::corrupt(&file.name, format!("line {line_no}: {error}")))?;
+                let bytes = line.len() / records.len();
+                entries += records.len() as u64;
+                pending.extend(records.into_iter().map(|record| (record, bytes)));
                 if pending.len() >= MAX_BUFFERED_ENTRIES {
                     self.write_records(std::mem::take(&mut pending)).await?;
                 }

@@ -99,7 +99,7 @@ fn shard_problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
     };
     let no_quorum = shards_where(&|shard| shard.failures_tolerated().is_none());
     let leaderless = shards_where(&|shard| shard.failures_tolerated().is_some() && shard.leader.is_none());
-    let mut problems = Vec::new();
+    let mut problems = Vec::from_iter(writes_refused(snapshot));
     if !no_quorum.is_empty() {
         problems.push(Problem {
             severity: Severity::Down,
@@ -135,6 +135,34 @@ fn shard_problems(snapshot: &ClusterSnapshot) -> Vec<Problem> {
         });
     }
     problems
+}
+
+/// Reports the shards whose every replica is on a disk that cannot be written.
+fn writes_refused(snapshot: &ClusterSnapshot) -> Option<Problem> {
+    let nodes = || snapshot.catalog.nodes.keys().copied();
+    let (first, error) = nodes().find_map(|node| Some((node, snapshot.disk_error(node)?)))?;
+    let is_writable = |shard: &&ShardStatus| {
+        let mut writable = nodes().filter(|node| snapshot.disk_error(*node).is_none());
+        writable.any(|node| snapshot.replicas_on(node).any(|(own, _)| own.id == shard.id))
+    };
+    let refused = Vec::from_iter(snapshot.shards.iter().filter(|shard| !is_writable(shard)));
+    let has_quorum = refused.iter().all(|shard| shard.failures_tolerated().is_some());
+    let shards = Vec::from_iter(refused.iter().map(|shard| shard.id));
+    let effect = if has_quorum { "opt-outs" } else { "checks and opt-outs" };
+    let message = match snapshot.catalog.nodes.len() {
+        1 => format!("{effect} are being refused, because {}", error.replacen("its disk", "the disk", 1)),
+        _ => format!(
+            "{effect} for {} are being refused, because none of their nodes can write; node {first} reports that {error}",
+            format_shards(&shards)
+        ),
+    };
+    (!shards.is_empty()).then(|| Problem {
+        severity: Severity::Down,
+        // Reference: Opt-outs are being refused, because the disks of all replicas of some shards are full or failing; free
+        // or repair them.
+        diagnostic: reason!("writes_refused", shards).message(message),
+        advice: DISK_ADVICE.into(),
+    })
 }
 
 /// The advice for an unhealthy disk.
@@ -266,6 +294,19 @@ mod tests {
             Severity::Degraded,
             "node 2 is read-only and cannot lead: its disk is full",
             "free up disk space",
+        );
+    }
+
+    #[test]
+    fn full_disks_under_all_replicas_are_an_outage() {
+        let catalog = four_node_catalog();
+        let reports =
+            (1..=3).fold(FakeReports::healthy(&catalog), |all, node| all.with_disk_error(node, "its disk is full"));
+        assert_problem(
+            &diagnose(&catalog, &reports).2,
+            Severity::Down,
+            "opt-outs for shards 0, 1 are being refused",
+            "free",
         );
     }
 

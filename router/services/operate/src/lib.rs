@@ -11,6 +11,7 @@
 //! - [`clocks`] reports clock skew, and [`upgrade`] reports each process's release and the remaining upgrade steps.
 //! - [`actions`] changes node modes and submits plans, which the meta group executes.
 
+mod acknowledgments;
 mod actions;
 mod advice;
 mod alerts;
@@ -56,7 +57,7 @@ use dnc_retry::Periodic;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-pub use self::alerts::{AccountMailer, Alerts};
+pub use self::alerts::{AccountMailer, ActivitySource, Alerts, MAX_COUNT, TenantActivity, VIOLATION_DAYS};
 pub use self::api::OperateApi;
 pub use self::due_counts::{DueCount, DueCounts};
 use self::forecast::{Forecast, NodeChanges, plan_moves};
@@ -182,7 +183,8 @@ impl ClusterAdmin {
             voters.as_ref().ok(),
         ));
         extra_problems.extend(clocks::unconfirmed_jump(&reports.metadata.catalog, now_ms()));
-        let CatalogSnapshot { catalog, fence, .. } = &*reports.metadata;
+        let CatalogSnapshot { catalog, fence, local, .. } = &*reports.metadata;
+        extra_problems.extend((local.may_be_replaced && fence.is_none()).then(restores::replacement_unchecked));
         // The catalog's own fence is among its problems.
         if !is_router_ready && can_serve(catalog) && catalog.fence().is_none() {
             extra_problems.push(fence.map_or_else(health::router_not_ready, |fence| restores::fenced(fence, catalog)));

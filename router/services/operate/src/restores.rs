@@ -43,6 +43,21 @@ pub fn fenced(fence: Fence, catalog: &Catalog) -> Problem {
     Problem { severity: Severity::Down, diagnostic, advice: advice.into() }
 }
 
+/// Reports a `dnc server` that withholds CLEAR.
+pub fn replacement_unchecked() -> Problem {
+    Problem {
+        severity: Severity::Down,
+        diagnostic: reason!("replacement_unchecked").message(
+            "calls are blocked, because the server has not been able to read its backup location since it started: \
+             another server may have been restored from it. Opt-outs are still accepted",
+        ),
+        advice:
+            "reconnect the location; or, in the console, open Backups and alerts, and confirm that no other server \
+            was restored"
+                .into(),
+    }
+}
+
 /// Reports a cluster that was restored from this one, and inferred that it is the replacement.
 fn contested(successor: u128, catalog: &Catalog) -> Problem {
     let cluster_id = format!("{successor:032x}");

@@ -18,6 +18,11 @@ use tracing::info;
 
 use super::{ClusterAdmin, Error};
 
+/// A router that is running reconnects to a voter sooner.
+const MIN_SILENCE_S: u32 = 30;
+/// The feature level does not wait for a router that has been silent for longer.
+const MAX_AWAITED_SILENCE_S: u32 = 300;
+
 // === impl ClusterAdmin ===
 
 impl ClusterAdmin {
@@ -46,7 +51,7 @@ pub fn members(
     let member = |role: &str, id, address: &str, release: wire::Release, cert_expiry_ms: u64| {
         let (role, address, wire::Release { version, level }) = (role.into(), address.into(), release);
         let expires_at = millis_to_proto(cert_expiry_ms);
-        v1::ClusterMember { role, id, address, version, level, certificate_ends_at: expires_at, round_trip_ms: None }
+        v1::ClusterMember { role, id, address, version, level, certificate_ends_at: expires_at, ..Default::default() }
     };
     let with_round_trip = |member, round_trip: Option<Duration>| v1::ClusterMember {
         round_trip_ms: round_trip.map(|round_trip| round_trip.as_micros() as f64 / 1e3),
@@ -55,9 +60,14 @@ pub fn members(
     let nodes = catalog.nodes.values().filter(|node| catalog.node_mode(node.id) != NodeMode::Lost).map(|node| {
         let release = wire::Release { version: node.release.version.clone(), level: node.release.level };
         let report = nodes.iter().find(|report| report.node == node.id);
-        let expiry_ms =
-            report.and_then(|report| report.result.as_ref().ok()).map_or(0, |response| response.certificate_ends_ms);
-        let member = member("node", Some(node.id), &node.addresses.service, release, expiry_ms);
+        let response = report.and_then(|report| report.result.as_ref().ok());
+        let expiry_ms = response.map_or(0, |response| response.certificate_ends_ms);
+        let disk = response.filter(|response| response.disk_bytes > 0);
+        let member = v1::ClusterMember {
+            disk_bytes: disk.map(|response| response.disk_bytes),
+            disk_usable_bytes: disk.map(|response| response.disk_usable_bytes),
+            ..member("node", Some(node.id), &node.addresses.service, release, expiry_ms)
+        };
         with_round_trip(member, report.and_then(|report| report.round_trip))
     });
     let response = voters.as_ref().ok();
@@ -71,14 +81,16 @@ pub fn members(
             round_trip,
         )
     });
-    let routers = routers.map(|router| {
-        member("router", None, &router.address, router.runs.clone().unwrap_or_default(), router.certificate_ends_ms)
+    let routers = routers.map(|router| v1::ClusterMember {
+        silent_s: Some(router.ago_ms / 1_000).filter(|seconds| router.is_expected && *seconds >= MIN_SILENCE_S),
+        ..member("router", None, &router.address, router.runs.clone().unwrap_or_default(), router.certificate_ends_ms)
     });
     voters.chain(nodes).chain(routers).collect()
 }
 
 fn build_status(catalog: &Catalog, voters: &Result<VotersResponse, String>) -> v1::ClusterUpgrade {
-    let members = members(catalog, voters, &[]);
+    let mut members = members(catalog, voters, &[]);
+    members.retain(|member| member.silent_s <= Some(MAX_AWAITED_SILENCE_S));
     let mut steps: Vec<String> = Vec::new();
     if let Err(error) = voters {
         steps.push(format!("bring the meta voters back: none is reachable ({error})"));

@@ -2,15 +2,17 @@
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 
-use dnc_remote::StorageAccess;
+use dnc_remote::{StorageAccess, SyncOptions};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, MutexGuard, Notify, watch};
 
 use crate::lineage::Peers;
+use crate::public_name::{PublicName, Renewal};
 
 pub const STATE_FILE: &str = "server.json";
 pub const MAX_URLS: usize = 8;
@@ -34,8 +36,11 @@ pub struct ServerState {
     pub needs_new_log: bool,
     /// The parent of `backups` and `audit`. `None` is the data directory, wherever that is mounted.
     pub(crate) storage: Option<StorageAccess>,
-    /// Takes effect at the next start.
+    /// The target of a move, until the archive is there.
     pub(crate) next_storage: Option<StorageAccess>,
+    /// When that move started, by the clock of the current location; 0 if that is not known.
+    pub(crate) move_started_ms: u64,
+    pub(crate) public_name: Option<PublicName>,
     pub(crate) previous_location: String,
     /// The fingerprint of the last recovery file that was downloaded.
     pub(crate) saved_recovery_file: String,
@@ -59,6 +64,29 @@ impl ServerState {
     }
 }
 
+/// How this process serves. It is set once, before the router starts.
+#[derive(Default)]
+pub struct Runtime {
+    /// The router's settings for remote storage, with this server's location.
+    pub remote: SyncOptions,
+    pub tls: dnc_tls::Tls,
+    /// The address of the console. `None` behind a proxy.
+    pub https: Option<SocketAddr>,
+    pub started_ms: u64,
+}
+
+/// What a process finds out, and no restart keeps.
+#[derive(Default)]
+pub(crate) struct Observations {
+    /// Where the backup directory was when it was last seen.
+    pub was_on_same_disk: AtomicBool,
+    pub is_unread_since_start: AtomicBool,
+    pub is_confirmed_not_replaced: AtomicBool,
+    /// The URL of a move's target, once it lacks only the latest changes.
+    pub copied_to: parking_lot::Mutex<Option<String>>,
+    pub renewal: Renewal,
+}
+
 /// Clones share their state.
 #[derive(Clone)]
 pub struct ServerDir(Arc<Shared>);
@@ -70,7 +98,8 @@ struct Shared {
     setup: Mutex<()>,
     restart: Notify,
     peers: Peers,
-    was_on_same_disk: AtomicBool,
+    runtime: OnceLock<Runtime>,
+    observations: Observations,
 }
 
 impl ServerDir {
@@ -89,7 +118,8 @@ impl ServerDir {
             setup,
             restart,
             peers: Peers::default(),
-            was_on_same_disk: AtomicBool::new(false),
+            runtime: OnceLock::new(),
+            observations: Observations::default(),
         }));
         if is_first_start {
             crate::storage::create_subdirectories(&dir.0.path).await?;
@@ -124,9 +154,17 @@ impl ServerDir {
         &self.0.peers
     }
 
-    /// Where the backup directory was when it was last seen.
-    pub(crate) fn was_on_same_disk(&self) -> &AtomicBool {
-        &self.0.was_on_same_disk
+    pub(crate) fn observations(&self) -> &Observations {
+        &self.0.observations
+    }
+
+    pub async fn start(&self, runtime: Runtime) {
+        self.0.runtime.get_or_init(|| runtime);
+        self.load_public_certificate().await;
+    }
+
+    pub fn runtime(&self) -> &Runtime {
+        self.0.runtime.get_or_init(Runtime::default)
     }
 
     pub fn path(&self) -> &Path {
@@ -138,7 +176,7 @@ impl ServerDir {
         self.0.path.join(self.state().subdirectory)
     }
 
-    pub async fn wait_until(&self, condition: fn(&ServerState) -> bool) {
+    pub async fn wait_until(&self, condition: impl Fn(&ServerState) -> bool) {
         drop(self.0.state.subscribe().wait_for(condition).await);
     }
 

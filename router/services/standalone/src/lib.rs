@@ -1,17 +1,22 @@
-//! What `dnc server` adds to a router: the setup behind its one-time link, the backup location and the recovery file.
+//! What `dnc server` adds to a router: the setup behind its one-time link, the backup location, the recovery file and
+//! a certificate for a public name.
 //!
-//! These settings are in a file in the data directory, because they are needed before there is a catalog. This crate never
-//! changes a running router's settings: it asks for a restart. Start at [`ServerDir`].
+//! These settings are in a file in the data directory, because they are needed before there is a catalog. A new location
+//! and a restore need a restart, which this crate asks for. Start at [`ServerDir`].
 
+mod acme;
 mod directory;
 mod late_changes;
 mod lineage;
+mod public_name;
 mod recovery;
+mod relocation;
 mod setup;
 mod setup_link;
 mod storage;
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use dnc_api::grpc::Methods;
 use dnc_api::rest::Routes;
@@ -21,8 +26,9 @@ use dnc_diagnostic::reason;
 use dnc_proto::v1;
 use dnc_remote::SyncOptions;
 
-pub use self::directory::{STATE_FILE, ServerDir, ServerState, write_file};
-use self::recovery::RecoveryFile;
+pub use self::directory::{Runtime, STATE_FILE, ServerDir, ServerState, write_file};
+pub use self::public_name::RenewalFailure;
+pub use self::recovery::RecoveryFile;
 
 dnc_proto::handlers!(standalone, StandaloneApi);
 
@@ -56,7 +62,17 @@ impl Service for StandaloneApi {
                 api.initialize(&dir, &cluster).await;
                 api.watch_late_changes(&dir, &cluster).await;
             };
-            tokio::join!(set_up, api.watch_setup_link(&dir, &cluster), api.contact_peers(&dir, &cluster));
+            let moves = async {
+                search_done.cancelled().await;
+                dir.run_moves(&cluster).await;
+            };
+            tokio::join!(
+                set_up,
+                moves,
+                api.watch_setup_link(&dir, &cluster),
+                api.contact_peers(&dir, &cluster),
+                dir.keep_certificate_renewed()
+            );
         };
         vec![Box::pin(async move { _ = stop.run_until_cancelled(work).await })]
     }
@@ -77,6 +93,20 @@ impl StandaloneApi {
     async fn move_backups(&self, call: &Call, request: v1::MoveBackupsRequest) -> Result<v1::ServerStorage> {
         let dir = self.dir()?;
         call.require_admin()?;
+        let (id, secret) = (&request.access_key_id, &request.secret_access_key);
+        let (key, is_moving) = (storage::parse_key(id, secret)?, dir.state().next_storage.is_some());
+        if dir.is_current(&request) && !request.abandon_current && (key.is_some() || is_moving) {
+            if key.is_some() {
+                dir.set_key(key).await?;
+                record(call, "bucket_key_changed");
+            }
+            if is_moving {
+                dir.update(|state| (state.next_storage, state.problem) = Default::default())
+                    .await
+                    .map_err(disk_error)?;
+            }
+            return Ok(dir.storage().await);
+        }
         // The old location has the marks and the archive that these states depend on.
         if dir.state().is_restoring || call.cluster.snapshot().catalog.may_be_duplicate() {
             return Err(unusable("this server was replaced, or its restore is not confirmed yet"));
@@ -94,12 +124,62 @@ impl StandaloneApi {
         let stored = if is_lost {
             dir.start_over_in(target).await
         } else {
-            dir.update(|state| state.next_storage = Some(target)).await
+            dir.update(|state| (state.next_storage, state.move_started_ms) = (Some(target), 0)).await
         };
         stored.map_err(disk_error)?;
-        tracing::warn!(by = %call.principal()?, is_lost, "restarting to move the backups");
-        dir.request_restart();
+        tracing::warn!(by = %call.principal()?, is_lost, "moving the backups; the server restarts when that is done");
+        record(call, if is_lost { "backup_location_abandoned" } else { "backup_move_started" });
+        if is_lost {
+            dir.request_restart();
+        }
         Ok(dir.storage().await)
+    }
+
+    async fn set_bucket_key(&self, call: &Call, request: v1::SetBucketKeyRequest) -> Result<v1::ServerStorage> {
+        let dir = self.dir()?;
+        call.require_admin()?;
+        dir.set_key(storage::parse_key(&request.access_key_id, &request.secret_access_key)?).await?;
+        record(call, "bucket_key_changed");
+        Ok(dir.storage().await)
+    }
+
+    async fn confirm_not_replaced(
+        &self,
+        call: &Call,
+        v1::ConfirmNotReplacedRequest { confirmed }: v1::ConfirmNotReplacedRequest,
+    ) -> Result<v1::ServerStorage> {
+        let dir = self.dir()?;
+        call.require_admin()?;
+        if dir.observations().is_confirmed_not_replaced.swap(confirmed, Ordering::Relaxed) != confirmed {
+            tracing::warn!(by = %call.principal()?, confirmed, "changed the confirmation that no other server was restored");
+            record(call, if confirmed { "not_replaced_confirmed" } else { "not_replaced_withdrawn" });
+        }
+        self.backups.refresh_guard().await;
+        Ok(dir.storage().await)
+    }
+
+    async fn get_server_certificate(
+        &self,
+        call: &Call,
+        _: v1::GetServerCertificateRequest,
+    ) -> Result<v1::ServerCertificate> {
+        let Some(dir) = &self.dir else { return Ok(Default::default()) };
+        let mut certificate = dir.certificate().await;
+        if call.principal()?.tenant.is_some() {
+            certificate.problem.clear();
+        }
+        Ok(certificate)
+    }
+
+    async fn set_public_name(&self, call: &Call, request: v1::SetPublicNameRequest) -> Result<v1::ServerCertificate> {
+        let dir = self.dir()?;
+        call.require_admin()?;
+        // A client that disconnects must not leave the order half done.
+        let (owned, is_removal) = (dir.clone(), request.name.is_empty());
+        let change = tokio::spawn(async move { owned.set_public_name(&request).await });
+        change.await.map_err(|error| disk_error(error.into()))??;
+        record(call, if is_removal { "public_name_removed" } else { "public_name_set" });
+        Ok(dir.certificate().await)
     }
 
     async fn create_recovery_file(
@@ -113,10 +193,15 @@ impl StandaloneApi {
         let fingerprint = file.fingerprint();
         dir.update(|state| state.saved_recovery_file = fingerprint).await.map_err(disk_error)?;
         tracing::warn!(by = %call.principal()?, "the recovery file was downloaded");
-        let outcome = dnc_proof::facts::RecordOutcome::new("recovery_file_downloaded");
-        call.pipeline.audit().record_action(None, &dnc_cluster::actor::current(), None, &outcome);
+        record(call, "recovery_file_downloaded");
         Ok(v1::RecoveryDownload { content: file.to_json() })
     }
+}
+
+/// Adds an admin's action to the audit log.
+fn record(call: &Call, event: &str) {
+    let outcome = dnc_proof::facts::RecordOutcome::new(event);
+    call.pipeline.audit().record_action(None, &dnc_cluster::actor::current(), None, &outcome);
 }
 
 fn disk_error(error: std::io::Error) -> Error {

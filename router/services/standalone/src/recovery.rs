@@ -13,7 +13,8 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use crate::directory::MAX_URLS;
-use crate::{ServerDir, write_file};
+use crate::public_name::PublicName;
+use crate::{ServerDir, ServerState, write_file};
 
 const FORMAT: u32 = 1;
 const KEY_FILES: [&str; 3] = ["audit.key", "backup.key", "secret.key"];
@@ -27,6 +28,8 @@ pub struct RecoveryFile {
     /// Where the server and its predecessors respond while they are running.
     #[serde(default)]
     pub urls: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) public_name: Option<PublicName>,
     files: BTreeMap<String, String>,
 }
 
@@ -36,7 +39,17 @@ impl RecoveryFile {
         for name in KEY_FILES.into_iter().chain([CA_FILE]) {
             files.insert(name.into(), tokio::fs::read_to_string(dir.cluster_path().join(name)).await?);
         }
-        Ok(Self { dnc_recovery_file: FORMAT, storage: dir.access(), urls: dir.state().urls, files })
+        let ServerState { urls, public_name, .. } = dir.state();
+        Ok(Self { dnc_recovery_file: FORMAT, storage: dir.access(), urls, public_name, files })
+    }
+
+    pub(crate) fn with_storage(self, storage: StorageAccess) -> Self {
+        Self { storage, ..self }
+    }
+
+    /// The text of `audit.key`, `backup.key`, `secret.key` and `ca.key`, by name. The last has the CA's certificate too.
+    pub fn key_files(&self) -> &BTreeMap<String, String> {
+        &self.files
     }
 
     /// Rejects a file with which the server could not start.

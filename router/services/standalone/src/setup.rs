@@ -43,6 +43,10 @@ struct SetupStep {
     recovery_file: Option<String>,
     /// Where its backups are now, if they have moved.
     location: Option<String>,
+    /// The bucket's current key and endpoint, if they differ from those in the file.
+    access_key_id: Option<String>,
+    secret_access_key: Option<String>,
+    endpoint: Option<String>,
 }
 
 /// The progress of the setup.
@@ -100,9 +104,11 @@ impl StandaloneApi {
         match (step.recovery_file, step.name) {
             (Some(text), _) => {
                 self.require_empty(cluster).await?;
-                let file = RecoveryFile::parse(&text)?;
+                let mut file = RecoveryFile::parse(&text)?;
+                let [id, secret] = [step.access_key_id, step.secret_access_key].map(Option::unwrap_or_default);
+                file.storage.key = storage::parse_key(&id, &secret)?.or(file.storage.key);
                 lineage::require_stopped(dir, &file, cluster).await?;
-                self.prepare_restore(dir, file, step.location).await?;
+                self.prepare_restore(dir, file, [step.location, step.endpoint]).await?;
                 status("restoring")
             }
             _ if state.is_restoring => Ok(SetupStatus { state: "restoring", problem: state.problem }),
@@ -135,8 +141,16 @@ impl StandaloneApi {
         Err(Error::of(FailureKind::Precondition, reason!("server_not_empty").message(message)))
     }
 
-    async fn prepare_restore(&self, dir: &ServerDir, mut file: RecoveryFile, location: Option<String>) -> Result<()> {
-        let (fingerprint, urls) = (file.fingerprint(), file.urls.clone());
+    async fn prepare_restore(
+        &self,
+        dir: &ServerDir,
+        mut file: RecoveryFile,
+        [location, endpoint]: [Option<String>; 2],
+    ) -> Result<()> {
+        let (fingerprint, urls, public_name) = (file.fingerprint(), file.urls.clone(), file.public_name.clone());
+        if let Some(endpoint) = endpoint.filter(|endpoint| !endpoint.is_empty()) {
+            file.storage.endpoint = endpoint;
+        }
         if let Some(location) = location.filter(|location| !location.is_empty()) {
             // People enter the directory that they chose, in which the server created its own.
             let (parent, own) = (storage::to_url(&location), file.storage.url.rsplit('/').next().unwrap_or_default());
@@ -151,7 +165,15 @@ impl StandaloneApi {
         let (access, archive) = (file.storage.clone(), storage::open_archive(&file.storage, &self.remote)?);
         // A lost server's data directory can have had the same path as this one.
         let is_own = access.url == storage::to_url(&dir.path().to_string_lossy());
-        if is_own || archive.read(storage::CHECKPOINT).await.map_err(unusable)?.is_none() {
+        let checkpoint = archive.read(storage::CHECKPOINT).await.map_err(|error| match error {
+            dnc_audit::Error::Storage { is_key_rejected: true, .. } => {
+                let message = "the bucket rejects the key; enter its current access key ID and secret access key";
+                // Reference: The backup bucket rejects the server's key; enter the current one.
+                Error::of(FailureKind::Precondition, reason!("bucket_key_rejected").message(message))
+            }
+            error => unusable(error),
+        });
+        if is_own || checkpoint?.is_none() {
             return Err(unusable(format_args!(
                 "{} has no backups of that server; connect its disk, enter where they are now, or use a newer recovery file",
                 access.url
@@ -171,7 +193,7 @@ impl StandaloneApi {
                 (state.subdirectory, state.storage, state.saved_recovery_file) =
                     (subdirectory, Some(access), fingerprint);
                 (state.is_restoring, state.needs_policies, state.problem) = (true, false, String::new());
-                state.urls = urls;
+                (state.urls, state.public_name) = (urls, public_name);
             })
             .await
         };

@@ -8,11 +8,12 @@ use dnc_clock::{HOUR_MS, now_ms};
 use dnc_cluster::SharedCluster;
 use dnc_core::catalog::Catalog;
 use dnc_core::catalog::access::Role;
-use dnc_retry::{RetryPolicy, retry_until_done};
+use dnc_retry::{RetryPolicy, retry};
 
 use crate::{ServerDir, ServerState, StandaloneApi};
 
 pub const LIFETIME_MS: u64 = HOUR_MS;
+const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub fn new_token() -> String {
     dnc_core::hex(&rand::random::<[u8; 24]>())
@@ -30,6 +31,7 @@ impl StandaloneApi {
             tracing::error!(%error, "failed to record the state of the setup link");
             dir.mark_link_checked();
         }
+        cluster.cache().update_local(|local| local.awaits_setup = false);
     }
 
     async fn try_watch_setup_link(&self, dir: &ServerDir, cluster: &SharedCluster) -> io::Result<()> {
@@ -39,11 +41,14 @@ impl StandaloneApi {
                 cluster.cache().wait_for_snapshot(|snapshot| dnc_cluster::can_serve(&snapshot.catalog)).await;
             let has_expired = link_expires_ms <= now_ms();
             // A server that has data was set up with its admin key.
-            let has_ended = has_admin(&snapshot.catalog)
-                || (has_expired && link_expires_ms > 0 && !self.is_empty_once_readable(cluster).await);
-            if has_ended {
+            let is_empty = if has_expired && link_expires_ms > 0 {
+                self.is_empty_once_readable(cluster).await
+            } else {
+                Some(true)
+            };
+            if has_admin(&snapshot.catalog) || is_empty == Some(false) {
                 dir.update(|state| state.setup_token.clear()).await?;
-            } else if has_expired {
+            } else if has_expired && is_empty.is_some() {
                 dir.update(|state| (state.setup_token, state.link_expires_ms) = (new_token(), now_ms() + LIFETIME_MS))
                     .await?;
             }
@@ -59,8 +64,10 @@ impl StandaloneApi {
         }
     }
 
-    async fn is_empty_once_readable(&self, cluster: &SharedCluster) -> bool {
+    /// `None` if the opt-outs cannot be read in time.
+    async fn is_empty_once_readable(&self, cluster: &SharedCluster) -> Option<bool> {
         let attempt = || async { self.is_empty(cluster).await.map_or(ControlFlow::Continue(()), ControlFlow::Break) };
-        retry_until_done(RetryPolicy::fixed(Duration::from_secs(1)), attempt).await
+        let deadline = tokio::time::Instant::now() + READ_TIMEOUT;
+        retry(RetryPolicy::fixed(Duration::from_secs(1)), None, Some(deadline), attempt).await.ok()
     }
 }

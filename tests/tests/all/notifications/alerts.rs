@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use dnc_tests::cluster::{Cluster, ClusterSize, READY_TIMEOUT};
-use dnc_tests::http;
+use dnc_tests::{http, wait};
 use serde_json::json;
 
 use crate::notifications::events::WebhookEnv;
@@ -33,6 +33,20 @@ async fn expect_summary(
         }
     }
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_router_that_was_killed_is_a_finding_and_one_that_shut_down_is_not() -> Result<()> {
+    let mut cluster = Cluster::start_in(ClusterSize { meta: 1, nodes: 3, routers: 3 }, &mut WebhookEnv).await?;
+    cluster.routers[2].terminate(READY_TIMEOUT).await?;
+    cluster.routers[1].kill9()?;
+    let address = cluster.routers[0].http;
+    let silent = || async {
+        let count = http::get(address, "/api/v1/dnc/findings").await?.text().matches("router_silent").count();
+        Ok((count > 0).then_some(count))
+    };
+    assert_eq!(wait::until(Duration::from_secs(90), "the router is reported", silent).await?, 1);
+    cluster.passed()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

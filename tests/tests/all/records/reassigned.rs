@@ -70,6 +70,21 @@ async fn a_deactivation_keeps_opt_outs_and_later_consent_and_lists_nobody() -> R
 }
 
 #[tokio::test]
+async fn of_two_deactivation_files_of_one_day_only_the_undone_one_lets_an_old_consent_return() -> Result<()> {
+    let (cli, [kept, undone, both, _]) = (DevCli::start().await?, NUMBERS);
+    let import = |numbers: [&str; 2]| {
+        cli.write("carrier.txt", &numbers.map(|number| format!("+1{number}\n")).concat())?;
+        cli.run(&format!("reassigned import carrier.txt --deactivations --date {}", days_ago(5)))
+    };
+    import([kept, both])?;
+    let output = import([undone, both])?;
+    let id = output.split("imports undo ").nth(1).and_then(|rest| rest.split_whitespace().next()).context("an ID")?;
+    cli.run(&format!("imports undo {id} --reason mistake"))?;
+    cli.run(&grant(undone, 90))?;
+    [kept, both].iter().try_for_each(|number| cli.expect_error(&grant(number, 90), "disconnected").map(drop))
+}
+
+#[tokio::test]
 async fn an_unclear_column_must_be_mapped_and_an_invalid_row_holds_up_no_other() -> Result<()> {
     let (cli, [gone, kept, failed, _], since) = (start().await?, NUMBERS, days_ago(90));
     cli.write(

@@ -1,6 +1,7 @@
 // Integrations: choose a dialer, get a key and the text to paste, and see what it would be told.
 
 import { call, request } from '../../api.js';
+import { serverCertificate, trustSteps } from '../../certificate.js';
 import { changes } from '../../changes.js';
 import { may, session } from '../../session.js';
 import {
@@ -49,7 +50,7 @@ function targetOf(status, name, key) {
 /** @param {Page} page @param {() => void} changed */
 export function connector(page, changed) {
   let [recipe, key] = [RECIPES[0], PLACEHOLDER];
-  const listeners = page.load(load);
+  const [listeners, certificate] = [page.load(load), serverCertificate(page)];
   const testing = page.task(
     (signal, /** @type {string} */ number) =>
       /** @type {Promise<IntegrationReplies>} */ (get('GET /integrations/test', { query: { number }, signal })),
@@ -108,6 +109,7 @@ export function connector(page, changed) {
         : '',
       target.tls && recipe.listener !== 'http' ? note('', 'This port requires TLS.') : '',
       recipe.parts(target, manual).map(([where, text, then]) => [snippet(where, text), hint(then)]),
+      target.http.startsWith('https:') ? trustSteps(certificate.value) : '',
       html`<h3>Test it</h3>`,
       hint(
         'This shows the reply for a number, but does not test the connection from your dialer. For that, dial a blocked number of your own.',

@@ -203,7 +203,7 @@ export default function load(page, list, changed) {
    * It never forces: a preview does not know which numbers would be removed. A held version has all failed safety checks.
    * @param {NonNullable<typeof preview.value>} previewed
    */
-  async function go({ load, found }) {
+  async function go({ load, found }, more = {}) {
     const skipped =
       found.failed && `${some(found.failed, 'invalid row')} will be skipped, and will not be on the list.`;
     const gaps = notesOf(found).filter(mayBeIncomplete).map(explained);
@@ -217,7 +217,19 @@ export default function load(page, list, changed) {
     files = [];
     element.reset();
     preview.clear();
-    loading.once(load, { max_bad_lines: found.failed });
+    loading.once(load, { max_bad_lines: found.failed, ...more });
+  }
+
+  /** @param {NonNullable<typeof preview.value>} previewed */
+  async function goUnchanged(previewed) {
+    const text =
+      "The list then gets this file's date. If this is an old download, people who were added since show as safe to call.";
+    const fields = field('I downloaded this file from its publisher just now', 'sure', {
+      type: 'checkbox',
+      required: true,
+    });
+    if (await confirmed({ title: 'Is the list unchanged?', text, fields, action: 'Load as current' }))
+      await go(previewed, { confirm_unchanged: true });
   }
 
   function showPreview() {
@@ -261,6 +273,9 @@ export default function load(page, list, changed) {
     html`<div @input=${() => preview.clear()}>${form(
       showPreview,
       dropZone(accepts, files, take),
+      list.type === 'litigation'
+        ? hint('Upload it again before it expires, even if it has not changed. Otherwise, all calls stop.')
+        : '',
       // The FTC's file names make these unnecessary.
       list.type === 'federal' ? moreOptions(settings) : settings,
       files.length && !preview.value && !preview.busy ? row(primary('Preview', showPreview)) : '',
@@ -271,7 +286,14 @@ export default function load(page, list, changed) {
         ? html`<div role="status">${areaQuestion(proposal, confirmAreas)}</div>`
         : outcome(preview, (it) => [
             findings(it.found, list.type),
-            isTruncated(it.found) ? '' : row(primary('Load this list', () => go(it))),
+            isTruncated(it.found)
+              ? ''
+              : row(
+                  primary('Load this list', () => go(it)),
+                  notesOf(it.found).some((note) => is(note, 'list_unchanged'))
+                    ? button('The list is unchanged', () => goUnchanged(it))
+                    : '',
+                ),
           ]),
     outcome(loading, (it) => note('good', it)),
   ];

@@ -1,12 +1,12 @@
 // The router's findings, each with the page that fixes it instead of a shell command.
 
 import { is } from '../../advice.js';
-import { call } from '../../api.js';
-import { date, day, listed, some, time } from '../../format.js';
+import { listed, some, time } from '../../format.js';
 import { icon } from '../../icons.js';
 import { placeName, statesWithoutList } from '../../places.js';
+import { acknowledge, REMEDIES, unacknowledge } from '../../remedies.js';
 import { may, session } from '../../session.js';
-import { button, hint, html, link } from '../../ui.js';
+import { button, hint, html, link, row } from '../../ui.js';
 import { listName, sentence } from '../../words.js';
 import { areaCodes, expiredPart, nextExpiration } from '../lists/age.js';
 
@@ -19,6 +19,9 @@ const FIXES = [
   [/^(list_|line_type_)/, 'Upload the list', '#/lists'],
   [/^state_list/, 'Add state lists', '#/lists'],
   [/^(registry_|sync_|waiver|rollout_|ftc_)/, 'Go to DNC lists', '#/lists'],
+  [/^certificate_renewal/, 'Go to Certificate', '#/certificate'],
+  [/^exemption_source/, 'Import a file', '#/exemptions/import'],
+  [/^audit_records/, 'Scrub leads', '#/scrub'],
   [/^(webhook_|inbound_)/, 'Go to Webhooks', '#/webhooks'],
   [/^key_/, 'Go to API keys', '#/keys'],
   [/^alerts_/, 'Go to Alerts', '#/alerts'],
@@ -26,9 +29,12 @@ const FIXES = [
   [/^attempt_/, 'Go to Attempt limits', '#/hours/attempts'],
   [/^reassigned_/, 'Go to Reassigned numbers', '#/exemptions/reassigned'],
   [/^closure_/, 'Go to Calling hours', '#/hours'],
-  [/backup|^changes_not_restored|^replaced_cluster/, 'Go to Backups', '#/backups'],
-  [/^(cluster_|certificate|archive_|audit_|recovery_)/, 'Go to Operations', '#/operations'],
+  [/backup|^archive_|^changes_not_restored|^replaced_cluster/, 'Go to Backups', '#/backups'],
+  [/^(cluster_|certificate|audit_|recovery_|router_)/, 'Go to Operations', '#/operations'],
 ];
+
+const remedyOf = (/** @type {Api.Finding} */ it) =>
+  REMEDIES[/** @type {Reason} */ (String(it.params?.cause))] ?? REMEDIES[/** @type {Reason} */ (it.code)];
 
 const isAboutList = (/** @type {Api.Finding} */ it) =>
   /^(list_|line_type_|registry_|sync_|waiver|rollout_)/.test(it.code);
@@ -116,32 +122,20 @@ function describe(finding, list) {
       'The server was off for over a day, or its clock jumped. Nothing expires or is deleted until you confirm the date.',
     ];
   if (code === 'backup_off') return ['Automatic backups are off', 'If the servers are lost, so are your opt-outs.'];
-  const [title, ...rest] = sentence(message).split(': ');
+  const [, title, rest = ''] = sentence(message).match(/^(.*?)(?:(?:: |, because )(.*))?$/s) ?? [];
   // The fix is for an operator, and is usually a command.
   return [
     title,
     [
-      sentence(rest.join(': ')),
-      may('cluster:admin', 'cluster-wide') && !FIXES.some(([it]) => it.test(code))
+      sentence(rest),
+      may('cluster:admin', 'cluster-wide') &&
+      !remedyOf(finding) &&
+      (is(finding, 'writes_refused') || !FIXES.some(([it]) => it.test(code)))
         ? html` Fix: <code>${fix}</code>`
         : '',
     ],
   ];
 }
-
-/** The browser's date is the second opinion. @param {Changes} change */
-const confirmClock = (change) =>
-  change.ask(
-    {
-      title: `Is today ${date(day())}?`,
-      text: 'Expired opt-outs and old records are removed again 7 days after you confirm.',
-      action: 'Confirm the date',
-    },
-    async () => {
-      await call('POST /api/v1/cluster/clock/confirm', { json: { date: day() } });
-      return 'The date is confirmed.';
-    },
-  );
 
 /** @param {Api.Finding[]} all @param {Api.ListCoverage[]} lists @param {Changes} change */
 export function findings(all, lists, change) {
@@ -155,12 +149,17 @@ export function findings(all, lists, change) {
     const topic = is(it, 'restore_unconfirmed') ? 'backup' : it.code;
     const [, text = '', path = ''] = FIXES.find(([pattern]) => pattern.test(topic)) ?? [];
     const mayFix = path !== '#/lists' || (may('dnc:write') && (may('cluster-wide') || it.code.startsWith('rollout_')));
-    const confirms = is(it, 'clock_blocks_calls', 'clock_jumped') && may('cluster:admin', 'cluster-wide');
+    const [isOperator, remedy, known] = [may('cluster:admin', 'cluster-wide'), remedyOf(it), it.acknowledgment];
     const action =
-      (confirms && button('Confirm the date', () => confirmClock(change))) ||
-      (mayFix && link(text, path, { handover: isAboutList(it) ? (it.subject ?? '') : '', style: 'button' })) ||
-      hint('Ask the person who runs dnc.');
-    return html`<li class=${tone}>${icon(symbol)}<div><b>${title}</b>${hint(detail)}</div>${action}</li>`;
+      (isOperator && remedy && button(remedy[0], () => remedy[1](change, it))) ||
+      (mayFix && path && link(text, path, { handover: isAboutList(it) ? (it.subject ?? '') : '', style: 'button' })) ||
+      (isOperator ? '' : hint('Ask the person who runs dnc.'));
+    const silence = known
+      ? button('Warn again', () => unacknowledge(change, it), title)
+      : it.severity === 'warning' && it.id && button('Acknowledge', () => acknowledge(change, it), title);
+    const actions = isOperator && silence ? row(action, silence) : action;
+    const why = hint(known && `Acknowledged by ${known.principal}: ${known.reason}`);
+    return html`<li class=${tone}>${icon(symbol)}<div><b>${title}</b>${hint(detail)}${why}</div>${actions}</li>`;
   }
   const blocksCalls = all.some((it) => it.code === 'clock_blocks_calls');
   return html`<ul class="facts">${all.filter((it) => !blocksCalls || !is(it, 'clock_jumped')).map(item)}</ul>`;

@@ -75,7 +75,10 @@ export function summary({ receipt, isUnfiltered }) {
       Reason: ([reason]) => reasonText(reason),
       Rows: ([, many]) => count(many),
     }),
-    table('Blocked rows by list', lists, { List: ([name]) => capitalized(name), Rows: ([, many]) => count(many) }),
+    table('Blocked rows by list', lists, {
+      List: ([name]) => capitalized(name.replace(/^(\S+) list$/, (_, registry) => listName({ registry }))),
+      Rows: ([, many]) => count(many),
+    }),
     rows.excluded ? hint(`The file's own columns excluded ${some(rows.excluded, 'row')} (EXCLUDED).`) : '',
     note('info', html`<b>${validity}</b> ${sentence(receipt.valid_until_reason ?? '')} ${receipt.limits}`),
     receipt.mode === 'annotate'

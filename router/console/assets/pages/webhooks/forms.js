@@ -1,13 +1,19 @@
 // The dialogs that add a webhook.
 
 import { call } from '../../api.js';
+import { publicOrigin, trustSteps } from '../../certificate.js';
 import { session } from '../../session.js';
-import { field, html, select, snippet } from '../../ui.js';
+import { field, html, link, note, select, snippet } from '../../ui.js';
 
 const nameOf = (/** @type {string} */ text) => text.toLowerCase().replace(/\s+/g, '-');
 const create = (/** @type {object} */ json) => call('POST /api/v1/dnc/webhooks', { json, seconds: 40 });
-const originField = () =>
-  field("This server's address on the internet", 'origin', { type: 'url', required: true, value: location.origin });
+/** @param {Api.ServerCertificate | undefined} certificate */
+const originField = (certificate) =>
+  field("This server's address on the internet", 'origin', {
+    type: 'url',
+    required: true,
+    value: publicOrigin(certificate),
+  });
 /** @param {string} origin @param {string} name */
 const inboundUrl = (origin, name) =>
   `${origin.replace(/\/$/, '')}/api/v1/dnc/inbound/${session.tenant || 'default'}/${nameOf(name)}`;
@@ -62,14 +68,21 @@ export const addVicidial = (change) =>
     },
   );
 
-/** @param {Changes} change */
-export const addInbound = (change) =>
+/** @param {Changes} change @param {Api.ServerCertificate | undefined} certificate */
+export const addInbound = (change, certificate) =>
   change.ask(
     {
       title: 'Connect an SMS provider',
       text: "The secret is Twilio's auth token, Telnyx's public key, or user:password of Bandwidth's callback.",
       action: 'Connect',
       fields: [
+        certificate?.ca && !certificate.public_name
+          ? note(
+              'warn',
+              "Providers reject the server's own certificate, so no message would arrive. ",
+              link('Get a public one first.', '#/certificate'),
+            )
+          : '',
         select('Provider', 'provider', [
           ['twilio', 'Twilio'],
           ['telnyx', 'Telnyx'],
@@ -77,7 +90,7 @@ export const addInbound = (change) =>
         ]),
         field('Name', 'name', { required: true, value: 'sms' }),
         field('Secret', 'secret', { type: 'password', required: true }),
-        originField(),
+        originField(certificate),
       ],
     },
     async ({ provider, name, secret, origin }) => {
@@ -92,8 +105,8 @@ export const addInbound = (change) =>
     },
   );
 
-/** @param {Changes} change */
-export const addCrm = (change) =>
+/** @param {Changes} change @param {Api.ServerCertificate | undefined} certificate */
+export const addCrm = (change, certificate) =>
   change.ask(
     {
       title: 'Connect a CRM',
@@ -102,7 +115,7 @@ export const addCrm = (change) =>
       fields: [
         field('Name', 'name', { required: true, value: 'crm-opt-outs' }),
         field('Fields with phone numbers, separated by commas', 'paths', { required: true, value: 'phone' }),
-        originField(),
+        originField(certificate),
       ],
     },
     async ({ name, paths, origin }) => {
@@ -113,6 +126,7 @@ export const addCrm = (change) =>
         html`<b>Have the CRM post to this URL, with this header. The header will not be shown again.</b>`,
         snippet('Webhook URL', inboundUrl(origin, name)),
         snippet('Header', `x-dnc-secret: ${secret}`),
+        certificate?.public_name ? '' : trustSteps(certificate),
       ];
     },
   );

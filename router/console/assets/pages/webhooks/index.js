@@ -1,6 +1,7 @@
 // Webhooks: opt-outs to other systems, and text replies from SMS providers.
 
 import { call, Failure, request } from '../../api.js';
+import { serverCertificate } from '../../certificate.js';
 import { changes } from '../../changes.js';
 import { count, time } from '../../format.js';
 import { may } from '../../session.js';
@@ -15,6 +16,7 @@ const STATES = {
   failing: ['bad', 'Failing'],
   paused: ['warn', 'Paused'],
   unknown: ['', 'Unknown'],
+  waiting: ['warn', 'Waiting'],
 };
 
 /** @param {Api.Webhook} it */
@@ -30,6 +32,7 @@ export default function webhooks(page) {
   const all = page.poll(5, (signal) => call('GET /api/v1/dnc/webhooks', { signal }));
   const change = changes(page, () => all.refresh());
   const log = deliveries(page, change);
+  const certificate = serverCertificate(page);
   const mayWrite = may('dnc:write');
 
   /** @param {string} name */
@@ -99,6 +102,7 @@ export default function webhooks(page) {
       {
         Name: (it) => [html`<b>${it.name}</b>`, hint(it.url || it.path)],
         Provider: (it) => sentence(it.kind).slice(0, -1),
+        Status: (it) => badge(...STATES[it.state]),
         'Last message': (it) => [
           it.last_message_at ? time(it.last_message_at) : 'None yet',
           it.last_refusal_at && hint(['Last rejected ', time(it.last_refusal_at), `: ${it.last_refusal}`]),
@@ -123,7 +127,10 @@ export default function webhooks(page) {
       cardWith(
         'From your SMS provider or CRM',
         mayWrite
-          ? [button('Connect a provider', () => addInbound(change)), button('Connect a CRM', () => addCrm(change))]
+          ? [
+              button('Connect a provider', () => addInbound(change, certificate.value)),
+              button('Connect a CRM', () => addCrm(change, certificate.value)),
+            ]
           : '',
         inbound(all.value),
       ),

@@ -58,12 +58,13 @@ pub struct BlockInfo {
 }
 
 /// A summary of the gaps in a period.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GapCounts {
     /// The records that routers dropped because their queues were full.
     pub dropped_records: u64,
-    /// The gaps with any other cause, such as a crash. The log seldom knows how many records they cover.
-    pub other_gaps: u64,
+    /// The gaps with any other cause, such as a crash. The log seldom knows how many records they cover. Each has
+    /// its router, or none for the whole cluster, and the times that it can cover, in Unix milliseconds.
+    pub other_gaps: Vec<(String, std::ops::RangeInclusive<u64>)>,
 }
 
 // === impl Inventory ===
@@ -119,6 +120,11 @@ impl Inventory {
             LogEvent::Opened { cluster } => self.openings.push(LogOpening { cluster, at: entry.at, previous_at }),
             LogEvent::Other => {}
         }
+    }
+
+    /// The number of entries read so far.
+    pub fn size(&self) -> u64 {
+        self.tags.len() as u64
     }
 
     /// The cluster that opened the log last.
@@ -215,10 +221,13 @@ impl Inventory {
     /// Counts the gaps that reach into the period from `since_ms` on.
     pub fn gap_counts(&self, since_ms: u64) -> GapCounts {
         let mut counts = GapCounts::default();
-        for (gap, _) in self.gaps.iter().filter(|(_, until)| until.as_millisecond().unsigned_abs() >= since_ms) {
+        let ms = |time: &Timestamp| time.as_millisecond().unsigned_abs();
+        for (gap, until) in self.gaps.iter().filter(|(_, until)| ms(until) >= since_ms) {
             match gap.cause {
                 GapCause::Dropped => counts.dropped_records += gap.records.unwrap_or(1),
-                GapCause::Silent | GapCause::Lost => counts.other_gaps += 1,
+                GapCause::Silent | GapCause::Lost => {
+                    counts.other_gaps.push((gap.router.clone(), ms(&gap.from)..=ms(until)))
+                }
             }
         }
         counts

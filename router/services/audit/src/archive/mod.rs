@@ -59,7 +59,8 @@ pub struct Archive {
 impl Archive {
     /// Creates a handle from the router's settings. Reads the key file.
     pub fn from_options(options: &AuditOptions, remote_options: &SyncOptions) -> Result<Archive, Error> {
-        let storage = ArchiveStorage::from_url("audit.place", &options.place, remote_options)?;
+        let storage = ArchiveStorage::from_url("audit.place", &options.place, remote_options)?
+            .observed_by(remote_options.own_storage.clone());
         let keyring = Keyring::load(&options.key_file)?;
         if keyring.is_empty() {
             return Err(InvalidField::new(

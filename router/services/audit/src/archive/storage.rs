@@ -6,10 +6,10 @@ use std::ops::Range;
 use std::os::unix::fs::{DirBuilderExt, FileExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use dnc_core::base::failure::InvalidField;
-use dnc_remote::{Location, SyncOptions, object_storage_cause, open_bucket_with_checksums};
+use dnc_remote::{Bucket, Location, OwnStorage, SyncOptions, object_storage_cause};
 use dnc_retry::RetryPolicy;
 use opendal::options::WriteOptions;
 use opendal::{Metadata, Operator};
@@ -36,12 +36,22 @@ pub struct ArchiveStorage {
     backend: Backend,
     /// Empty, or ends with a slash.
     prefix: Arc<str>,
+    /// Learns of every write and deletion.
+    observer: Option<OwnStorage>,
+}
+
+/// A file, as a listing shows it.
+pub struct ListedFile {
+    pub path: String,
+    pub bytes: u64,
+    /// By the storage's own clock; `u64::MAX` if it reports no time.
+    pub modified_ms: u64,
 }
 
 #[derive(Clone)]
 enum Backend {
     Directory(Arc<Path>, Arc<Semaphore>),
-    Bucket(Operator),
+    Bucket(Arc<Bucket>),
 }
 
 // === impl ArchiveStorage ===
@@ -59,9 +69,9 @@ impl ArchiveStorage {
         match location.scheme() {
             "file" => Ok(ArchiveStorage::local(&location.url().to_file_path().map_err(|()| invalid())?)),
             "s3" => {
-                let bucket = open_bucket_with_checksums(&location, remote_options)
+                let bucket = Bucket::open(&location, remote_options)
                     .map_err(|error| InvalidField::new(setting, error.to_string()))?;
-                Ok(ArchiveStorage { backend: Backend::Bucket(bucket), prefix: "".into() })
+                Ok(ArchiveStorage { backend: Backend::Bucket(Arc::new(bucket)), prefix: "".into(), observer: None })
             }
             _ => Err(invalid()),
         }
@@ -72,12 +82,18 @@ impl ArchiveStorage {
         ArchiveStorage {
             backend: Backend::Directory(path.into(), Arc::new(Semaphore::new(MAX_BLOCKING_THREADS))),
             prefix: "".into(),
+            observer: None,
         }
+    }
+
+    /// Reports every change of a file to `observer`, which copies them during a move.
+    pub fn observed_by(self, observer: Option<OwnStorage>) -> ArchiveStorage {
+        ArchiveStorage { observer, ..self }
     }
 
     /// Returns a handle to a subdirectory.
     pub fn subdir(&self, dir: &str) -> ArchiveStorage {
-        ArchiveStorage { backend: self.backend.clone(), prefix: format!("{}/", self.full_path(dir)).into() }
+        ArchiveStorage { prefix: format!("{}/", self.full_path(dir)).into(), ..self.clone() }
     }
 
     /// Returns `path` relative to the storage root, as shown in messages.
@@ -148,30 +164,41 @@ impl ArchiveStorage {
         Ok(names)
     }
 
-    /// Returns the path of every file below a storage root, except temporary ones.
-    pub async fn list_all(&self) -> Result<Vec<String>, Error> {
-        let (mut dirs, mut files) = (vec![String::new()], Vec::new());
-        while let Some(dir) = dirs.pop() {
-            let in_dir = |_: &Path, path: &Path| {
-                let describe = |entry: std::fs::DirEntry| {
-                    Ok(entry.file_name().to_string_lossy().into_owned()
-                        + if entry.file_type()?.is_dir() { "/" } else { "" })
+    /// Returns the files and the subdirectories of `dir`, which is empty or ends with a slash. The paths of subdirectories
+    /// end with a slash. Temporary files are left out, and a missing directory counts as empty.
+    pub async fn list_files(&self, dir: &str) -> Result<Vec<ListedFile>, Error> {
+        let in_dir = |_: &Path, path: &Path| {
+            let mut files = Vec::new();
+            for entry in std::fs::read_dir(path)? {
+                let entry = entry?;
+                let metadata = match entry.metadata() {
+                    Err(error) if error.kind() == ErrorKind::NotFound => continue,
+                    metadata => metadata?,
                 };
-                std::fs::read_dir(path)?.map(|entry| describe(entry?)).collect()
-            };
-            let in_bucket = async |bucket: Operator, path: String| {
-                let path = format!("{}/", path.trim_end_matches('/'));
-                let entries = bucket.list(&path).await?.into_iter().filter(|entry| entry.path() != path);
-                Ok(entries.map(|entry| entry.name().to_owned()).collect())
-            };
-            let names: Vec<String> =
-                self.run("list", &dir, in_dir, in_bucket).await?.ok_or_else(|| Error::missing(dir.clone()))?;
-            for name in names.into_iter().filter(|name| !name.starts_with(TEMP_DIR)) {
-                let paths = if name.ends_with('/') { &mut dirs } else { &mut files };
-                paths.push(format!("{dir}{name}"));
+                let name = entry.file_name().to_string_lossy().into_owned() + if metadata.is_dir() { "/" } else { "" };
+                files.push((name, metadata.len(), metadata.modified().ok()));
             }
-        }
-        Ok(files)
+            Ok(files)
+        };
+        let in_bucket = async |bucket: Operator, path: String| {
+            let path = format!("{}/", path.trim_end_matches('/'));
+            let entries = bucket.list(&path).await?.into_iter().filter(|entry| entry.path() != path);
+            let describe = |entry: opendal::Entry| {
+                let modified = entry.metadata().last_modified().map(SystemTime::from);
+                (entry.name().to_owned(), entry.metadata().content_length(), modified)
+            };
+            Ok(entries.map(describe).collect())
+        };
+        let files = self.run("list", dir, in_dir, in_bucket).await?.unwrap_or_default();
+        let describe = |(name, bytes, modified): (String, u64, Option<SystemTime>)| {
+            let age = modified.and_then(|time| time.duration_since(SystemTime::UNIX_EPOCH).ok());
+            ListedFile {
+                path: format!("{dir}{name}"),
+                bytes,
+                modified_ms: age.map_or(u64::MAX, |age| age.as_millis() as u64),
+            }
+        };
+        Ok(files.into_iter().filter(|(name, ..)| !name.starts_with(TEMP_DIR)).map(describe).collect())
     }
 
     /// Deletes a file if it exists, and its directory if that becomes empty.
@@ -187,7 +214,7 @@ impl ArchiveStorage {
             Ok(())
         };
         let in_bucket = async |bucket: Operator, path: String| bucket.delete(&path).await;
-        self.run("delete", path, in_dir, in_bucket).await.map(drop)
+        self.observe(path, self.run("delete", path, in_dir, in_bucket)).await.map(drop)
     }
 
     /// Deletes the temporary files of routers that crashed during a write. Those files can contain keys.
@@ -220,12 +247,20 @@ impl ArchiveStorage {
                 }
             }
         };
-        let written = self
-            .run("write", path, move |root, path| write_atomically(root, path, &copy, overwrite), in_bucket)
-            .await?;
-        written.ok_or_else(|| {
+        let write =
+            self.run("write", path, move |root, path| write_atomically(root, path, &copy, overwrite), in_bucket);
+        self.observe(path, write).await?.ok_or_else(|| {
             self.io_error("write", path, "the directory or bucket does not exist; create it first".into())
         })
+    }
+
+    /// Reports a change before it starts, in case it is canceled, and again once the file has its new content.
+    async fn observe<T>(&self, path: &str, change: impl Future<Output = T>) -> T {
+        let report = || self.observer.iter().for_each(|observer| observer.record_change(&self.full_path(path)));
+        report();
+        let result = change.await;
+        report();
+        result
     }
 
     /// Runs the backend's variant of an operation with a timeout. Returns `None` if the path does not exist.
@@ -239,10 +274,15 @@ impl ArchiveStorage {
         let name = self.full_path(path);
         let work = async {
             match &self.backend {
-                Backend::Bucket(bucket) => match in_bucket(bucket.clone(), name).await {
-                    Err(error) if error.kind() == opendal::ErrorKind::NotFound => Ok(None),
-                    result => result.map(Some).map_err(|error| object_storage_cause(&error)),
-                },
+                Backend::Bucket(bucket) => {
+                    let operator = bucket.operator().map_err(|error| (error.message, false))?;
+                    match in_bucket(operator, name).await {
+                        Err(error) if error.kind() == opendal::ErrorKind::NotFound => Ok(None),
+                        result => result.map(Some).map_err(|error| {
+                            (object_storage_cause(&error), error.kind() == opendal::ErrorKind::PermissionDenied)
+                        }),
+                    }
+                }
                 Backend::Directory(root, threads) => {
                     let (root, permit) = (Arc::clone(root), Arc::clone(threads).acquire_owned().await);
                     let result = tokio::task::spawn_blocking(move || {
@@ -253,17 +293,22 @@ impl ArchiveStorage {
                         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
                             Ok(None)
                         }
-                        result => result.map(Some).map_err(|error| error.to_string()),
+                        result => result.map(Some).map_err(|error| (error.to_string(), false)),
                     }
                 }
             }
         };
-        let result = timeout(IO_TIMEOUT, work).await.unwrap_or_else(|_| Err("timed out".into()));
-        result.map_err(|error| self.io_error(operation, path, error))
+        let result = timeout(IO_TIMEOUT, work).await.unwrap_or_else(|_| Err(("timed out".into(), false)));
+        result.map_err(|(cause, is_key_rejected)| Error::Storage {
+            operation,
+            file: self.full_path(path),
+            cause,
+            is_key_rejected,
+        })
     }
 
     fn io_error(&self, operation: &'static str, path: &str, cause: String) -> Error {
-        Error::Storage { operation, file: self.full_path(path), cause }
+        Error::Storage { operation, file: self.full_path(path), cause, is_key_rejected: false }
     }
 }
 
@@ -305,7 +350,7 @@ mod tests {
     /// Returns a bucket on a mock server that sends these responses in order.
     async fn mock_bucket(responses: &'static [&'static str]) -> ArchiveStorage {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let s3_endpoint = format!("http://{}", listener.local_addr().expect("bound"));
+        let endpoint = format!("http://{}", listener.local_addr().expect("bound"));
         tokio::spawn(async move {
             for response in responses {
                 let (mut socket, mut line) = (BufReader::new(listener.accept().await?.0), String::new());
@@ -322,11 +367,10 @@ mod tests {
             }
             io::Result::Ok(())
         });
-        let (location, options) =
-            (Location::parse("s3://audit/a").expect("a URL"), SyncOptions { s3_endpoint, ..Default::default() });
-        let bucket =
-            dnc_remote::open_bucket(&location, Some("id:secret"), &options, &dnc_remote::RateLimit::new(u16::MAX));
-        ArchiveStorage { backend: Backend::Bucket(bucket.expect("a bucket")), prefix: "".into() }
+        let (url, key) = ("s3://audit/a".to_owned(), Some("id:secret".into()));
+        let access = dnc_remote::StorageAccess { url: url.clone(), endpoint, key, ..Default::default() };
+        let options = SyncOptions { own_storage: Some(OwnStorage::new(access)), ..Default::default() };
+        ArchiveStorage::from_url("place", &url, &options).expect("a bucket")
     }
 
     #[tokio::test]

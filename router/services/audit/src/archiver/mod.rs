@@ -101,6 +101,11 @@ impl Archiver {
         Ok(inventory)
     }
 
+    /// Locks the inventory, if it has read exactly `size` entries, and at least one.
+    pub async fn inventory_of_size(&self, size: u64) -> Option<tokio::sync::MutexGuard<'_, Inventory>> {
+        Some(self.inventory.lock().await).filter(|inventory| size > 0 && inventory.size() == size)
+    }
+
     /// Whether a block has expired, in this log or since. Expiry is logged before anything is deleted.
     pub async fn has_expired(&self, log: &Log, name: &BlockName) -> Result<bool, Error> {
         if self.inventory(log).await?.has_expired(name) {

@@ -85,7 +85,7 @@ async fn dropped_records_are_counted_in_a_gap() {
     assert!(gaps.iter().all(|gap| gap.cause == "dropped"), "{gaps:?}");
     assert_eq!(gaps.iter().filter_map(|gap| gap.records).sum::<u64>(), dropped);
     let counts = fixture.audit.gap_counts(0).await.expect("readable");
-    assert_eq!((counts.dropped_records, counts.other_gaps), (dropped, 0));
+    assert_eq!((counts.dropped_records, counts.other_gaps.len()), (dropped, 0));
     assert_eq!(fixture.audit.gap_counts(now_ms() + 1).await.expect("readable").dropped_records, 0);
 }
 

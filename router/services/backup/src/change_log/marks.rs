@@ -7,6 +7,8 @@ use super::ChangeLog;
 use crate::Error;
 
 const MARK_SUFFIX: &str = ".json";
+/// Exists once there is a mark. In a bucket, reading a file costs 8% of what a listing does.
+const FLAG_FILE: &str = "any";
 
 /// One successor's mark. The default is what an unreadable mark counts as: one that stops the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,6 +39,11 @@ impl ChangeLog {
         Ok(marks)
     }
 
+    /// Whether a successor of release 0.5 or later has written a mark.
+    pub async fn has_marks(&self) -> Result<bool, Error> {
+        Ok(self.store.size(&format!("{}/{FLAG_FILE}", self.marks_dir())).await?.is_some())
+    }
+
     pub async fn mark_of(&self, successor: u128) -> Result<Option<Mark>, Error> {
         Ok(self.marks().await?.into_iter().find(|(id, _)| *id == successor).map(|(_, mark)| mark))
     }
@@ -46,6 +53,9 @@ impl ChangeLog {
         let (directory, json) = (self.marks_dir(), serde_json::to_vec(&mark).expect("a mark should serialize to JSON"));
         self.store.prepare_dir(&self.directory).await?;
         self.store.prepare_dir(&directory).await?;
+        if !self.store.is_directory() {
+            self.store.put_plaintext(&directory, FLAG_FILE, b"\n").await?;
+        }
         self.store.put_plaintext(&directory, &format!("{successor:032x}{MARK_SUFFIX}"), &json).await?;
         self.store.sync_dir(&self.directory).await
     }

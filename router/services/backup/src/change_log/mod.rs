@@ -92,6 +92,9 @@ pub struct Head {
     /// The registries whose active list, as of the checkpoint's catalog, is not in the location yet.
     #[serde(default)]
     pub copying: Option<Vec<RegistryId>>,
+    /// How much longer than usual the head may stand still while nothing changes, in milliseconds.
+    #[serde(default, skip_serializing_if = "codec::is_default")]
+    pub idle_ms: u64,
 }
 
 /// Changes that a shard's feed discarded before they reached the log.
@@ -187,6 +190,13 @@ impl Checkpoint {
     fn rank(&self) -> (u64, u64) {
         let generations = self.positions.iter().fold(0, |sum: u64, position| sum.saturating_add(position.generation));
         (generations, self.change_count())
+    }
+}
+
+impl Head {
+    /// How much longer than usual this head may stay as it is. A writer that has shut down is not idle.
+    pub fn idle_pause(&self) -> std::time::Duration {
+        std::time::Duration::from_millis(self.writer.map_or(0, |_| self.idle_ms.min(60_000)))
     }
 }
 

@@ -28,6 +28,8 @@ use crate::{Backups, Error, verify};
 /// The time between rounds. A round with a backlog also restarts after this long, so that one shard cannot starve the
 /// others.
 const ROUND_INTERVAL: Duration = Duration::from_secs(5);
+/// How often `dnc server` writes a head to a bucket while nothing changes. A cluster's standby routers need every one.
+const IDLE_HEAD_INTERVAL_MS: u64 = 30_000;
 /// How often a standby router reads the head.
 const STANDBY_POLL_INTERVAL: Duration = Duration::from_secs(3);
 /// How long the log may stall before another router takes over.
@@ -101,6 +103,10 @@ impl ChangeLogWriter {
             self.backups.status.lock().expected_since_ms.get_or_insert_with(now_ms);
             let result = self.step(false).await;
             self.backups.set_log_problem(result.as_ref().err());
+            if result.is_err() {
+                // The bucket may have a new key.
+                self.store = None;
+            }
             match result.unwrap_or(Pause::Standby) {
                 Pause::None => {}
                 Pause::Standby => sleep(STANDBY_POLL_INTERVAL).await,
@@ -198,6 +204,8 @@ impl ChangeLogWriter {
         if !needs_change_log(&snapshot.catalog) {
             return Ok(Pause::Standby);
         }
+        let (stored, is_single) = (head.clone(), self.backups.list_options.sync.own_storage.is_some());
+        head.idle_ms = if is_single && self.backups.polls_sparingly() { IDLE_HEAD_INTERVAL_MS } else { 0 };
         let (mut builder, (generations, _)) = (SegmentBuilder::starting_at(&head.checkpoint), head.checkpoint.rank());
         let revision = content_revision(&snapshot.catalog);
         if revision > head.checkpoint.catalog_revision {
@@ -247,7 +255,11 @@ impl ChangeLogWriter {
         if pending.is_empty() && last_error.is_none() && builder.segment.to.rank().0 == generations {
             builder.segment.to.through_ms = started_ms;
         }
-        let bytes = builder.write(log, &mut head, round).await?;
+        let is_recent = started_ms.abs_diff(stored.checkpoint.through_ms) < head.idle_ms;
+        let bytes = match round == Round::Regular && is_recent && builder.is_empty() && head == stored {
+            true => 0,
+            false => builder.write(log, &mut head, round).await?,
+        };
         self.logged = Some(snapshot.catalog.clone());
         self.backups.status.lock().observe(&head);
         match last_error {
@@ -301,12 +313,16 @@ impl SegmentBuilder {
         is_contiguous
     }
 
+    fn is_empty(&self) -> bool {
+        let Segment { catalog, partial_catalog, from, to, .. } = &self.segment;
+        catalog.is_none() && partial_catalog.is_none() && *from == to.positions
+    }
+
     /// Writes the segment unless it is empty, and then the head. Returns the segment's size.
     async fn write(&mut self, log: &ChangeLog, head: &mut Head, round: Round) -> Result<usize, Error> {
+        let is_empty = self.is_empty();
         head.checkpoint = self.segment.to.clone();
         let SegmentBuilder { segment, .. } = std::mem::replace(self, SegmentBuilder::starting_at(&head.checkpoint));
-        let is_empty =
-            segment.catalog.is_none() && segment.partial_catalog.is_none() && segment.from == segment.to.positions;
         let bytes = if is_empty { 0 } else { log.write_segment(segment, now_ms()).await? };
         if round != Round::SegmentsOnly {
             log.write_head(head).await?;

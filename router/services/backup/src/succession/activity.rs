@@ -1,5 +1,5 @@
 //! Tells whether another cluster is running, by watching its change log. A running cluster advances its log every 5
-//! seconds, even if it has no changes.
+//! seconds, even if it has no changes, unless its head announces a longer pause.
 
 use std::time::Duration;
 
@@ -20,11 +20,14 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Watches a log until it advances or has stood still for too long. Returns its last head, and whether it advanced.
 pub async fn watch(log: &ChangeLog) -> Result<(Option<Head>, bool), Error> {
     let Some(first) = log.head().await? else { return Ok((None, false)) };
-    let started = Instant::now();
+    let (started, max_stall) = (Instant::now(), MAX_STALL + first.idle_pause());
     loop {
         let (age, watched) =
             (Duration::from_millis(now_ms().saturating_sub(first.checkpoint.through_ms)), started.elapsed());
-        if age >= ABANDONED_AGE || watched >= MAX_STALL || (watched >= MIN_WATCH && age >= MAX_STALL) {
+        if age >= ABANDONED_AGE
+            || watched >= max_stall
+            || (watched >= MIN_WATCH + first.idle_pause() && age >= max_stall)
+        {
             return Ok((Some(first), false));
         }
         sleep(POLL_INTERVAL).await;

@@ -2,7 +2,8 @@
 //! UNKNOWN, rejects writes and is not ready.
 //!
 //! A router fences itself as soon as it sees a mark, and then records the mark in the catalog, which fences the others
-//! and outlasts the mark's file. If the backup location cannot be read, the router serves.
+//! and outlasts the mark's file. If the backup location cannot be read, a cluster's router serves, and `dnc server`
+//! withholds CLEAR.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -28,6 +29,8 @@ use crate::store::BackupStore;
 use crate::{Backups, Error, Manifest, verify};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(3);
+/// How often a bucket's marks are listed while its flag says that there are none. Release 0.4 writes no flag.
+const LIST_INTERVAL: Duration = Duration::from_secs(60);
 /// The time limit for one read of the location or the audit archive.
 const LOOK_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a starting router tries to read the location. After a power cut, the storage may be starting too.
@@ -49,6 +52,10 @@ pub struct GuardSources<'a> {
     pub archive_successor: &'a (dyn Fn() -> BoxFuture<'a, Option<u128>> + Sync),
     /// Returns the cluster that has notified this router directly that it replaces this one.
     pub peer_successor: &'a (dyn Fn() -> Option<u128> + Sync),
+    /// Whether the location has this server's files. A disk that is not mounted looks like one without marks.
+    pub is_connected: &'a (dyn Fn() -> BoxFuture<'a, bool> + Sync),
+    /// Receives whether the location is still unread since the start, and returns whether that must withhold CLEAR.
+    pub withholds_clear: &'a (dyn Fn(bool) -> bool + Sync),
 }
 
 /// A mark, and when this router first saw it, in Unix milliseconds.
@@ -120,43 +127,58 @@ impl Backups {
         Box::pin(async move {
             self.wait_until(can_serve).await;
             let (continuity, contested_ms) = (Continuity::default(), Mutex::new(None));
-            let (backups_unread, late_marks) = (Notify::new(), Mutex::new(Vec::new()));
+            let (backups_unread, late_marks) = (Notify::new(), Mutex::new(None));
             // This runs beside the polls, so that a slow location does not delay them.
             let read_backups_late = async {
                 backups_unread.notified().await;
-                let found = retry_until_read(|| self.marks_in_backups()).await;
-                *late_marks.lock() = found;
+                let found = retry_until_read(|| self.all_marks(&sources)).await;
+                *late_marks.lock() = Some(found);
                 self.needs_fence_update.notify_one();
             };
             let watch = async {
                 let (mut marks, start_deadline) = (SeenMarks::new(), Instant::now() + START_TIMEOUT);
-                let mut is_first = true;
+                let (mut is_first, mut is_unread, mut listed_at) = (true, false, None);
                 loop {
                     let started = Instant::now();
-                    let mut is_read = self.look_for_marks(&sources, &mut marks).await;
+                    let mut is_read = self.look_for_marks(&sources, &mut marks, &mut listed_at).await;
                     if is_first && is_read {
-                        match timeout(START_TIMEOUT, self.marks_in_backups()).await {
+                        match timeout(START_TIMEOUT, self.all_marks(&sources)).await {
                             Ok(Ok(found)) => remember(&mut marks, found, now_ms()),
                             Ok(Err(_)) | Err(_) => is_read = false,
                         }
                     }
-                    if is_first && !is_read && marks.is_empty() && Instant::now() < start_deadline {
+                    // A server that withholds CLEAR has no reason to keep opt-outs waiting.
+                    if is_first
+                        && !is_read
+                        && marks.is_empty()
+                        && Instant::now() < start_deadline
+                        && !(sources.withholds_clear)(true)
+                    {
                         sleep(START_RETRY_DELAY).await;
                         continue;
                     }
                     if std::mem::take(&mut is_first) && !is_read {
+                        is_unread = true;
+                        let effect = match (sources.withholds_clear)(is_unread) {
+                            true => "no number is CLEAR until it can, or an admin allows that in the console",
+                            false => "serving anyway",
+                        };
                         tracing::warn!(
-                            "cannot read the backup location to check whether this cluster was replaced; serving anyway"
+                            "cannot read the backup location to check whether this cluster was replaced; {effect}"
                         );
                         backups_unread.notify_one();
                     }
-                    remember(&mut marks, std::mem::take(&mut *late_marks.lock()), now_ms());
+                    if let Some(found) = late_marks.lock().take() {
+                        remember(&mut marks, found, now_ms());
+                        is_unread = false;
+                    }
                     let catalog = &self.cluster.snapshot().catalog;
                     let response = respond(catalog, &marks, |mark_ms| continuity.predates(mark_ms, now_ms()));
                     *contested_ms.lock() = response.contested_ms;
                     let unexpected = sources.expected.filter(|id| !catalog.knows_cluster(*id) && !is_unused(catalog));
                     let replaced = response.fence.map(|successor| Fence::Replaced { successor });
-                    self.set_fence(replaced.or(unexpected.map(|expected| Fence::UnexpectedCluster { expected })));
+                    let fence = replaced.or(unexpected.map(|expected| Fence::UnexpectedCluster { expected }));
+                    self.set_fence(fence, (sources.withholds_clear)(is_unread));
                     self.fence_updates.send_replace(Some(started));
                     if catalog.level >= LEVEL_6 {
                         // A failure is retried at the next poll, and this router is fenced meanwhile.
@@ -170,9 +192,25 @@ impl Backups {
     }
 
     /// Updates `marks` from the location, the catalog and `sources`. Returns false if the location is unreadable.
-    async fn look_for_marks(&self, sources: &GuardSources<'_>, marks: &mut SeenMarks) -> bool {
+    async fn look_for_marks(
+        &self,
+        sources: &GuardSources<'_>,
+        marks: &mut SeenMarks,
+        listed_at: &mut Option<Instant>,
+    ) -> bool {
+        let is_listing_due = !self.polls_sparingly() || listed_at.is_none_or(|at| at.elapsed() >= LIST_INTERVAL);
+        let in_location = async {
+            if !is_listing_due && !self.open_log(&self.options.place, self.own_id()?).await?.has_marks().await? {
+                return Ok(Vec::new());
+            }
+            let marks = self.own_marks().await?;
+            *listed_at = Some(Instant::now());
+            Ok::<_, Error>(marks)
+        };
+        // A cluster that takes over the archive also leaves a mark, unless it has another backup location.
+        let in_archive = async { if is_listing_due { (sources.archive_successor)().await } else { None } };
         let (in_location, in_archive) =
-            tokio::join!(timeout(LOOK_TIMEOUT, self.own_marks()), timeout(LOOK_TIMEOUT, (sources.archive_successor)()));
+            tokio::join!(timeout(LOOK_TIMEOUT, in_location), timeout(LOOK_TIMEOUT, in_archive));
         let (in_location, snapshot) = (in_location.ok().and_then(Result::ok), self.cluster.snapshot());
         let is_read = in_location.is_some();
         let contested = snapshot.catalog.successors_in(Contested);
@@ -192,6 +230,16 @@ impl Backups {
         ChangeLog::of_cluster(&store, self.own_id()?).marks().await
     }
 
+    /// Everything that a router reads once before it trusts that it was not replaced.
+    async fn all_marks(&self, sources: &GuardSources<'_>) -> Result<Vec<(u128, Mark)>, Error> {
+        if !(sources.is_connected)().await {
+            return Err(Error::NotReady);
+        }
+        let archived = (sources.archive_successor)();
+        let archived = timeout(LOOK_TIMEOUT, archived).await.ok().flatten().map(|id| (id, Mark::default()));
+        Ok([self.own_marks().await?, self.marks_in_backups().await?, Vec::from_iter(archived)].concat())
+    }
+
     /// The copies of this cluster's marks in its successors' backups.
     async fn marks_in_backups(&self) -> Result<Vec<(u128, Mark)>, Error> {
         let Some(location) = self.own_location() else { return Ok(Vec::new()) };
@@ -201,7 +249,7 @@ impl Backups {
         Ok(verify::complete_backups(&store).await?.iter().filter_map(mark).collect())
     }
 
-    fn set_fence(&self, fence: Option<Fence>) {
+    fn set_fence(&self, fence: Option<Fence>, may_be_replaced: bool) {
         let cache = self.cluster.cache();
         match (cache.get().local.fence, fence) {
             (previous, _) if previous == fence => {}
@@ -211,7 +259,7 @@ impl Backups {
             (Some(Fence::Starting), None) => {}
             (_, None) => tracing::warn!("this router is no longer fenced"),
         }
-        cache.update_local(|local| local.fence = fence);
+        cache.update_local(|local| (local.fence, local.may_be_replaced) = (fence, may_be_replaced));
     }
 
     async fn record_successors(&self, successors: Vec<(u128, Replacement)>) -> Result<(), Error> {
@@ -224,11 +272,16 @@ impl Backups {
 
     /// Waits, for a few seconds at most, until this router's fence reflects the current catalog and marks.
     pub(super) async fn refresh_fence(&self) {
-        let (mut updates, requested_at) = (self.fence_updates.subscribe(), Instant::now());
         if self.cluster.snapshot().local.fence.is_some() {
-            self.needs_fence_update.notify_one();
-            let _ = timeout(REFRESH_TIMEOUT, updates.wait_for(|started| *started >= Some(requested_at))).await;
+            self.refresh_guard().await;
         }
+    }
+
+    /// Waits, for a few seconds at most, until the guard has consulted all its sources again.
+    pub async fn refresh_guard(&self) {
+        let (mut updates, requested_at) = (self.fence_updates.subscribe(), Instant::now());
+        self.needs_fence_update.notify_one();
+        let _ = timeout(REFRESH_TIMEOUT, updates.wait_for(|started| *started >= Some(requested_at))).await;
     }
 
     /// Lifts every mark, so that the cluster serves again without the opt-outs of its successors.

@@ -16,8 +16,25 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// A predecessor counts as serving for this long after its log last advanced.
 const SERVING_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The last checkpoint seen of each predecessor, and when it was seen to advance.
-type Sightings = BTreeMap<u128, (Checkpoint, Option<Instant>)>;
+/// In a bucket, a predecessor that has been silent for this long gets a full look only this often. In between, only its
+/// head is read.
+const SILENT_INTERVAL: Duration = Duration::from_secs(900);
+
+type Sightings = BTreeMap<u128, Sighting>;
+
+/// What was last seen of a predecessor.
+struct Sighting {
+    checkpoint: Checkpoint,
+    advanced_at: Option<Instant>,
+    looked_at: Instant,
+}
+
+impl Sighting {
+    fn is_silent(&self) -> bool {
+        let age = Duration::from_millis(dnc_clock::now_ms().saturating_sub(self.checkpoint.through_ms));
+        age > SILENT_INTERVAL && self.advanced_at.is_none_or(|at| at.elapsed() > SILENT_INTERVAL)
+    }
+}
 
 /// How many changes `head`, of cluster `id`, has beyond those that were restored here.
 fn missing_changes(catalog: &Catalog, id: u128, head: &Head) -> u64 {
@@ -47,6 +64,15 @@ impl Backups {
     /// Returns `None` if the cluster has no change log in this router's location.
     async fn observe_replaced(&self, id: u128, sightings: &mut Sightings) -> Result<Option<ReplacedCluster>, Error> {
         let log = self.open_log(&self.options.place, id).await?;
+        let last = self.status.lock().replaced.get(&id).copied();
+        if let Some((sighting, last)) = sightings.get(&id).zip(last).filter(|_| self.is_in_bucket())
+            && sighting.is_silent()
+            && sighting.looked_at.elapsed() < SILENT_INTERVAL
+            && !(last.is_serving || last.is_unreadable || last.is_reinstated || last.missing_changes > 0)
+            && log.intact_head().await?.is_some_and(|head| head.checkpoint == sighting.checkpoint)
+        {
+            return Ok(Some(last));
+        }
         // A cluster that an earlier successor replaced has that one's mark, unless its directory was deleted.
         let kind = match self.cluster.snapshot().catalog.predecessors.kinds.get(&id).copied() {
             None if log.marks().await?.is_empty() && log.head().await?.is_none() => {
@@ -58,13 +84,15 @@ impl Backups {
             self.sync_mark(&self.options.place, id, kind, /* needs_log */ false).await?;
         }
         let Some(head) = log.intact_head().await? else { return Ok(None) };
-        let (last, advanced_at) = sightings.entry(id).or_insert_with(|| (head.checkpoint.clone(), None));
-        if std::mem::replace(last, head.checkpoint.clone()) != head.checkpoint {
-            *advanced_at = Some(Instant::now());
-        }
+        let advanced_at = match sightings.get(&id) {
+            Some(last) if last.checkpoint != head.checkpoint => Some(Instant::now()),
+            last => last.and_then(|last| last.advanced_at),
+        };
+        sightings.insert(id, Sighting { checkpoint: head.checkpoint.clone(), advanced_at, looked_at: Instant::now() });
         let marks = log.marks().await?;
         Ok(Some(ReplacedCluster {
-            is_serving: !head.is_replaced && advanced_at.is_some_and(|at| at.elapsed() < SERVING_TIMEOUT),
+            is_serving: !head.is_replaced
+                && advanced_at.is_some_and(|at| at.elapsed() < SERVING_TIMEOUT + head.idle_pause()),
             is_reinstated: !marks.is_empty() && marks.iter().all(|(_, mark)| mark.is_lifted),
             is_unreadable: false,
             missing_changes: missing_changes(&self.cluster.snapshot().catalog, id, &head),

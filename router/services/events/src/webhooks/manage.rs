@@ -114,7 +114,8 @@ impl Webhooks {
         }
         check_name(&name).map_err(|error| InvalidField::new("name", error.to_string()).with_code("invalid_name"))?;
         let requested_filter = requested_filter.unwrap_or_default();
-        let id = RequestId(rand::random());
+        // Findings read the time of creation from the ID.
+        let id = RequestId(uuid::Uuid::now_v7().as_u128());
         let direction = if provider.is_empty() {
             reject_if_set("forward_url", !forward_url.is_empty(), "inbound")?;
             let (headers, is_cloud_events) = (self.encrypt_headers(id, &headers)?, is_cloud_events(&content_type)?);

@@ -29,6 +29,7 @@ pub struct WebhookStatuses {
     stalled_since_ms: Option<u64>,
     deliveries: Option<Deliveries>,
     inbound: Activities,
+    is_inbound_incomplete: bool,
 }
 
 fn time_unless_zero(ms: u64) -> String {
@@ -52,7 +53,12 @@ impl WebhookStatuses {
             [activity.last_message, activity.last_rejection].map(Option::unwrap_or_default);
         v1::Webhook {
             kind: inbound.provider.as_str().into(),
-            state: "active".into(),
+            state: match (message_ms, self.is_inbound_incomplete) {
+                (1.., _) => "active",
+                (0, true) => "unknown",
+                (0, false) => "waiting",
+            }
+            .into(),
             url: inbound.url.clone(),
             scope: inbound.scope.clone(),
             forward_url: inbound.options.forward_url.clone(),
@@ -159,6 +165,7 @@ impl Webhooks {
         let mut statuses = WebhookStatuses {
             stalled_since_ms: deliveries.as_ref().and_then(|(version, _)| self.stalled_since_ms(*version)),
             deliveries: deliveries.map(|(_, value)| value),
+            is_inbound_incomplete: inbound.is_none(),
             inbound: inbound.map(|(_, value)| value).unwrap_or_default(),
         };
         if level >= LEVEL_7 {
@@ -181,6 +188,7 @@ impl Webhooks {
             deliveries.progress.extend(pages.into_values().flat_map(|(_, page)| page));
             deliveries
         });
+        statuses.is_inbound_incomplete |= activity.is_err();
         for (id, activity) in activity.unwrap_or_default().into_values().flat_map(|(_, page)| page) {
             statuses.inbound.entry(id).or_default().merge(&activity);
         }

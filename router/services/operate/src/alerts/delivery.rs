@@ -5,31 +5,24 @@ use std::time::Duration;
 use dnc_core::base::failure::InvalidField;
 use dnc_events::webhooks::TargetClients;
 use dnc_proto::v1::SetAlertsRequest as Settings;
-use lettre::address::Envelope;
-use lettre::message::header::{ContentTransferEncoding, ContentType, HeaderName, HeaderValue, MIME_VERSION_1_0};
-use lettre::transport::smtp::client::{Tls, TlsParameters};
-use lettre::{Address, AsyncSmtpTransport, AsyncTransport, Tokio1Executor};
-use reqwest::{Response, Url};
+use dnc_remote::http_cause;
+use reqwest::{Method, Response, StatusCode, Url};
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 use super::digest::Message;
+use super::email::{self, MailRoute};
 
-const SEND_TIMEOUT: Duration = Duration::from_secs(20);
-const MAX_RECIPIENTS: usize = 20;
+const SEND_TIMEOUT: Duration = Duration::from_secs(25);
+const TEAMS_DOMAINS: [&str; 4] = ["logic.azure.com", "logic.azure.us", "powerplatform.com", "webhook.office.com"];
+const DISCORD_DOMAINS: [&str; 2] = ["discord.com", "discordapp.com"];
+const MAX_DISCORD_CHARS: usize = 2_000;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Channel {
     Email,
     Webhook,
     Heartbeat,
-}
-
-struct MailRoute {
-    host: String,
-    port: u16,
-    /// `None` for plaintext.
-    tls: Option<fn(TlsParameters) -> Tls>,
-    envelope: Envelope,
 }
 
 impl Channel {
@@ -50,91 +43,98 @@ impl Channel {
         }
     }
 
-    pub async fn send(self, settings: &Settings, targets: &TargetClients, message: &Message) -> Result<(), String> {
-        let text = format!("{}\n\nOpen the console: {}\n", message.lines.join("\n\n"), settings.console_url);
+    /// Fails unless someone gets the message. Otherwise, returns what went wrong for the others, if anything.
+    pub async fn send(
+        self,
+        settings: &Settings,
+        targets: &TargetClients,
+        message: &Message,
+    ) -> Result<Option<String>, String> {
+        let (text, link) = (message.lines.join("\n\n"), format!("\n\nOpen the console: {}\n", settings.console_url));
         let sending = async {
-            let request = match self {
-                Self::Email => return send_email(settings, targets, message.subject, &text).await,
-                Self::Heartbeat => targets.post(&settings.heartbeat_url)?.header("content-length", 0),
+            let mut response = match self {
+                Self::Email => return email::send(settings, targets, &message.subject, &(text + &link)).await,
+                Self::Heartbeat => heartbeat(&settings.heartbeat_url, targets).await?,
                 Self::Webhook => {
-                    // Slack reads these characters as markup.
-                    let text = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
-                    let body = serde_json::json!({"text": format!("{}\n{text}", message.subject), "mrkdwn": false})
-                        .to_string();
-                    targets.post(&settings.webhook_url)?.header("content-type", "application/json").body(body)
+                    let body =
+                        chat_body(&settings.webhook_url, &format!("{}\n{text}", message.label), &link).to_string();
+                    let request = targets.post(&settings.webhook_url)?.header("content-type", "application/json");
+                    request.body(body).send().await.map_err(http_cause)?
                 }
             };
-            let status = Response::status(&request.send().await.map_err(dnc_remote::http_cause)?);
-            if status.is_success() { Ok(()) } else { Err(format!("it responded with {status}")) }
+            let status = response.status();
+            if status.is_success() {
+                return Ok(None);
+            }
+            let body = response.chunk().await.ok().flatten().unwrap_or_default();
+            let words = Vec::from_iter(String::from_utf8_lossy(&body).split_whitespace().map(String::from)).join(" ");
+            Err(format!("it responded with {status} {words:.120}").trim_end().into())
         };
         limited(["mail server", "webhook", "heartbeat monitor"][self as usize], sending).await
     }
 }
 
-pub async fn limited(destination: &str, sending: impl Future<Output = Result<(), String>>) -> Result<(), String> {
+pub async fn limited<T>(destination: &str, sending: impl Future<Output = Result<T, String>>) -> Result<T, String> {
     let result = tokio::time::timeout(SEND_TIMEOUT, sending).await;
     let result = result.unwrap_or_else(|_| Err("it did not respond in time".into()));
-    result.map_err(|cause| format!("cannot send to the {destination}: {cause:.200}"))
+    result.map_err(|cause| format!("cannot send to the {destination}: {cause:.300}"))
 }
 
-impl MailRoute {
-    fn parse(settings: &Settings) -> Result<Self, InvalidField> {
-        let invalid = || InvalidField::new("smtp_url", "must be a mail server such as smtp://mail.example.com:587");
-        let url = Url::parse(&settings.smtp_url)
-            .ok()
-            .filter(|url| url.username().is_empty() && url.password().is_none())
-            .ok_or_else(invalid)?;
-        let (port, tls): (_, Option<fn(_) -> _>) = match url.scheme() {
-            "smtp" => (587, Some(Tls::Required)),
-            "smtps" => (465, Some(Tls::Wrapper)),
-            "smtp+plain" => (25, None),
-            _ => return Err(invalid()),
+/// Sends a POST, and then a GET if the monitor takes only that, as Uptime Kuma does before version 2.
+async fn heartbeat(url: &str, targets: &TargetClients) -> Result<Response, String> {
+    let response = targets.post(url)?.header("content-length", 0).send().await.map_err(http_cause)?;
+    if ![StatusCode::NOT_FOUND, StatusCode::METHOD_NOT_ALLOWED].contains(&response.status()) {
+        return Ok(response);
+    }
+    let (client, request) = targets.post(url)?.build_split();
+    let mut request = request.map_err(http_cause)?;
+    *request.method_mut() = Method::GET;
+    client.execute(request).await.map_err(http_cause)
+}
+
+/// The body that the service at `url` needs. Most services take Slack's.
+fn chat_body(url: &str, text: &str, link: &str) -> Value {
+    let url = Url::parse(url).ok();
+    let host = format!(".{}", url.as_ref().and_then(Url::domain).unwrap_or_default());
+    let is_at = |domains: &[&str]| domains.iter().any(|domain| host.ends_with(&format!(".{domain}")));
+    if is_at(&TEAMS_DOMAINS) {
+        let whole = [text, link].concat();
+        let lines = whole.lines().filter(|line| !line.is_empty());
+        let body = Vec::from_iter(lines.map(|line| json!({"type": "TextBlock", "text": line, "wrap": true})));
+        let card = json!({
+            "$schema": "http://adaptivecards.io/schemas/adaptive-card.json", "type": "AdaptiveCard", "version": "1.2",
+            "body": body,
+        });
+        let attachment = json!({"contentType": "application/vnd.microsoft.card.adaptive", "content": card});
+        return json!({"type": "message", "attachments": [attachment]});
+    }
+    if is_at(&DISCORD_DOMAINS) {
+        let room = MAX_DISCORD_CHARS.saturating_sub(link.len());
+        let content = format!("{text:.room$}{link}");
+        return match url.is_some_and(|url| url.path().ends_with("/slack")) {
+            true => json!({"text": content}),
+            false => json!({"content": content, "allowed_mentions": {"parse": []}}),
         };
-        let address = |field, text: &String| {
-            text.parse::<Address>().map_err(|_| InvalidField::new(field, "must be an email address"))
-        };
-        let recipients =
-            settings.recipients.iter().map(|text| address("recipients", text)).collect::<Result<Vec<_>, _>>()?;
-        let envelope = Envelope::new(Some(address("sender", &settings.sender)?), recipients).ok();
-        Ok(Self {
-            host: url.host_str().ok_or_else(invalid)?.trim_matches(['[', ']']).into(),
-            port: url.port().unwrap_or(port),
-            tls,
-            envelope: envelope
-                .filter(|envelope| envelope.to().len() <= MAX_RECIPIENTS)
-                .ok_or_else(|| InvalidField::new("recipients", format!("must have 1 to {MAX_RECIPIENTS} addresses")))?,
-        })
     }
+    // Slack reads these characters as markup.
+    let text = [text, link].concat().replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+    json!({"text": text, "mrkdwn": false})
 }
 
-pub async fn send_email(settings: &Settings, targets: &TargetClients, subject: &str, text: &str) -> Result<(), String> {
-    let MailRoute { host, port, tls, envelope } = MailRoute::parse(settings).map_err(|error| error.to_string())?;
-    let addresses = targets.resolve(&host, tls.is_some()).await?;
-    let address = addresses.iter().min().ok_or(
-        "it needs encryption and a public address, unless its network is in the setting events.private_targets",
-    )?;
-    let mut builder = AsyncSmtpTransport::<Tokio1Executor>::builder_dangerous(address.to_string()).port(port);
-    if let Some(mode) = tls {
-        builder = builder.tls(mode(TlsParameters::new(host).map_err(|error| error.to_string())?));
-    }
-    if !settings.smtp_user.is_empty() {
-        builder = builder.credentials((&settings.smtp_user, &settings.smtp_password).into());
-    }
-    let email = compose(&envelope, subject, text).map_err(|error| error.to_string())?;
-    builder.build::<Tokio1Executor>().send(email).await.map(drop).map_err(|error| error.to_string())
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-fn compose(envelope: &Envelope, subject: &str, text: &str) -> Result<lettre::Message, lettre::error::Error> {
-    let sender = envelope.from().ok_or(lettre::error::Error::MissingFrom)?;
-    let email =
-        envelope.to().iter().fold(lettre::Message::builder(), |email, address| email.to(address.clone().into()));
-    email
-        .from(sender.clone().into())
-        .subject(subject)
-        .message_id(Some(format!("<{}@{}>", uuid::Uuid::new_v4(), sender.domain())))
-        .raw_header(HeaderValue::new(HeaderName::new_from_ascii_str("Auto-Submitted"), "auto-generated".into()))
-        .header(MIME_VERSION_1_0)
-        .header(ContentType::TEXT_PLAIN)
-        .header(ContentTransferEncoding::Base64)
-        .body(text.to_owned())
+    #[test]
+    fn each_chat_gets_the_body_that_it_needs() {
+        let body = |url| chat_body(url, &"New: <a>\n\n".repeat(500), "\n\nlink");
+        let teams = body("https://x.a1.environment.api.powerplatform.com/powerautomate/automations/direct/workflows/1");
+        assert_eq!(teams["attachments"][0]["content"]["body"][1]["text"], "New: <a>");
+        let discord = body("https://discord.com/api/webhooks/1/token");
+        let content = discord["content"].as_str().unwrap();
+        assert!(content.len() == MAX_DISCORD_CHARS && content.ends_with("link"), "{content}");
+        for url in ["https://hooks.slack.com/services/1", "https://notdiscord.com/hook"] {
+            assert!(body(url)["text"].as_str().unwrap().starts_with("New: &lt;a&gt;"));
+        }
+    }
 }

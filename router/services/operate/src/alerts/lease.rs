@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::delivery::Channel;
 use super::digest::Notified;
 
-/// Longer than a round in which every destination times out.
+/// Longer than a round in which the summary and every destination time out.
 const DURATION: Duration = Duration::from_secs(120);
 
 /// The content of the shared value `Alerts`.
@@ -32,6 +32,9 @@ pub struct ChannelState {
     pub notified: Notified,
     pub attempted_ms: u64,
     pub problem: Option<String>,
+    /// What went wrong for some recipients of the last message, although it was delivered.
+    #[serde(default)]
+    pub partial_failure: Option<String>,
 }
 
 pub struct SenderLease {
@@ -63,6 +66,16 @@ impl SenderLease {
             VersionWatch::default(),
         );
         Self { lease, state: None }
+    }
+
+    /// Like [`Self::renew`] for the only router, which must send even if it starts on a full disk.
+    pub async fn renew_alone(&mut self) {
+        let reading = self.lease.read().await.ok();
+        let state = self.state.get_or_insert_with(|| reading.as_ref().map(|it| it.record.clone()).unwrap_or_default());
+        if let Some(reading) = reading {
+            // The next round stores it again.
+            let _: Result<(), LeaseWriteError> = self.lease.acquire(reading.version, state).await;
+        }
     }
 
     /// Takes or extends the lease, and stores what was sent. Returns the status that the lease had before, or `None` if

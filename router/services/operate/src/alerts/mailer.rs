@@ -4,7 +4,7 @@ use dnc_api::mail::Mailer;
 use dnc_cluster::SharedCluster;
 use futures::future::BoxFuture;
 
-use super::{Alerts, Settings, delivery};
+use super::{Alerts, Settings, delivery, email};
 
 pub struct AccountMailer {
     pub alerts: Alerts,
@@ -38,7 +38,7 @@ impl Mailer for AccountMailer {
         let settings = Settings { recipients: vec![address], ..self.settings().unwrap_or_default() };
         let targets = self.alerts.targets.clone();
         Box::pin(async move {
-            delivery::limited("mail server", delivery::send_email(&settings, &targets, subject, &text)).await
+            delivery::limited("mail server", email::send(&settings, &targets, subject, &text)).await.map(drop)
         })
     }
 }

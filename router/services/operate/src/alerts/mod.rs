@@ -1,11 +1,13 @@
 //! Alerts: findings by email and webhook, and a heartbeat. This file has their settings. [`sender`] runs on every router,
-//! [`lease`] lets one of them send, [`digest`] decides what to send, and [`delivery`] sends it.
+//! [`lease`] lets one of them send, [`digest`] decides what to send, [`summary`] adds the daily figures, and [`delivery`] sends it.
 
 mod delivery;
 mod digest;
+mod email;
 mod lease;
 mod mailer;
 mod sender;
+mod summary;
 
 use std::sync::Arc;
 
@@ -26,7 +28,9 @@ use prost::Message as _;
 
 use self::delivery::Channel;
 use self::digest::Message;
+pub(crate) use self::digest::is_complete;
 pub use self::mailer::AccountMailer;
+pub use self::summary::{ActivitySource, MAX_COUNT, TenantActivity, VIOLATION_DAYS};
 use crate::OperateApi;
 
 const MAX_FIELD_BYTES: usize = 256;
@@ -113,9 +117,10 @@ impl OperateApi {
                 reason!("alerts_off").message(format!("no alerts are sent, because {cause}")),
             ));
         }
-        let message = Message { subject: "dnc: test message", lines: vec!["Alerts reach this destination.".into()] };
+        let label = "dnc: test message";
+        let message = Message { label, subject: label.into(), lines: vec!["Alerts reach this destination.".into()] };
         for channel in channels {
-            problems.extend(channel.send(&settings, &self.alerts.targets, &message).await.err());
+            problems.extend(channel.send(&settings, &self.alerts.targets, &message).await.unwrap_or_else(Some));
         }
         Ok(v1::AlertTest { problems })
     }

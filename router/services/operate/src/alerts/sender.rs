@@ -5,15 +5,14 @@ use std::time::Duration;
 use dnc_clock::now_ms;
 use dnc_cluster::lease::LeaseStatus;
 use dnc_cluster::{SharedCluster, actor, can_serve, shared_values};
-use dnc_core::catalog::access::Principal;
 use dnc_core::shard::shared_value::SharedValueName;
 use dnc_retry::Periodic;
 use tokio_util::sync::CancellationToken;
 
-use super::Alerts;
 use super::delivery::Channel;
 use super::digest::{Issues, Message};
 use super::lease::{AlertState, SenderLease};
+use super::{Alerts, summary};
 use crate::OperateApi;
 
 const ROUND_INTERVAL: Duration = Duration::from_secs(10);
@@ -35,7 +34,11 @@ impl Alerts {
             Err(error) => vec![error.to_string()],
             Ok(settings) if Channel::enabled(&settings).is_empty() || catalog.may_be_duplicate() => Vec::new(),
             Ok(_) => match shared_values::read::<AlertState>(cluster, SharedValueName::Alerts).await {
-                Ok((_, state)) => state.channels.into_values().filter_map(|channel| channel.problem).collect(),
+                Ok((_, state)) => state
+                    .channels
+                    .into_values()
+                    .filter_map(|channel| channel.problem.or(channel.partial_failure))
+                    .collect(),
                 Err(_) => vec!["their status cannot be read".into()],
             },
         }
@@ -63,34 +66,34 @@ impl Sender {
         let settings = alerts.settings(catalog).ok().filter(|settings| !Channel::enabled(settings).is_empty())?;
         self.renew().await;
         let before = self.lease.state.clone()?;
-        let status = self.api.admin.status(/* is_router_ready */ true).await;
-        let findings = self
-            .api
-            .collect_findings(
-                &self.cluster,
-                &Principal::admin("alerts"),
-                (&status.members, &status.problems),
-                async { self.api.backups.status() },
-                /* is_ready */ true,
-            )
-            .await;
-        let current = Issues::new(&findings);
+        let findings = self.api.own_findings(&self.cluster).await;
+        let (now, none) = (now_ms(), Issues::default());
+        let current = Issues::new(&findings, self.previous.as_ref().unwrap_or(&none), now);
         let state = self.lease.state.as_mut()?;
         let previous = self.previous.replace(current.clone())?;
         if std::mem::replace(&mut state.settings_nonce, nonce) != nonce {
             state.channels.clear();
         }
         let mut is_healthy = findings.findings.iter().all(|finding| finding.code != "cluster_down");
+        let mut figures = None;
         for channel in Channel::enabled(&settings) {
             let own = state.channels.entry(channel).or_default();
-            let (mut notified, is_due) = (own.notified.clone(), now_ms().abs_diff(own.attempted_ms) >= REPEAT_MS);
+            let (mut notified, is_due) = (own.notified.clone(), now.abs_diff(own.attempted_ms) >= REPEAT_MS);
             let message = match channel {
-                Channel::Heartbeat => (is_due && is_healthy).then(|| Message { subject: "", lines: Vec::new() }),
+                Channel::Heartbeat => (is_due && is_healthy).then(Message::default),
                 _ if own.problem.is_some() && !is_due => None,
-                _ => notified.advance(&previous, &current, now_ms()),
+                _ => {
+                    if notified.is_summary_due(now) && figures.is_none() {
+                        figures = Some(summary::lines(catalog, &*self.api.activity).await);
+                    }
+                    notified.advance(&previous, &current, figures.as_deref().unwrap_or_default(), now)
+                }
             };
             if let Some(message) = message {
-                own.problem = channel.send(&settings, &alerts.targets, &message).await.err();
+                (own.problem, own.partial_failure) = match channel.send(&settings, &alerts.targets, &message).await {
+                    Ok(partial_failure) => (None, partial_failure),
+                    Err(problem) => (Some(problem), None),
+                };
                 own.attempted_ms = now_ms();
                 match &own.problem {
                     None => own.notified = notified,
@@ -106,7 +109,9 @@ impl Sender {
     }
 
     async fn renew(&mut self) {
-        if self.lease.renew().await == Some(LeaseStatus::HeldByOther) {
+        if self.api.server.is_some() {
+            self.lease.renew_alone().await;
+        } else if self.lease.renew().await == Some(LeaseStatus::HeldByOther) {
             self.previous = None;
         }
     }

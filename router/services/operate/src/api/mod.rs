@@ -32,6 +32,9 @@ pub struct OperateApi {
     pub due_counts: crate::DueCounts,
     pub catalog_size: crate::catalog_size::CatalogSize,
     pub alerts: crate::Alerts,
+    /// For the daily summary.
+    pub activity: Arc<dyn crate::ActivitySource>,
+    pub acknowledgments: crate::acknowledgments::Acknowledgments,
     pub tls: dnc_tls::Tls,
     /// Set in `dnc server`.
     pub server: Option<dnc_standalone::ServerDir>,
@@ -52,6 +55,9 @@ impl Service for OperateApi {
         let mut tasks: Vec<Task> = vec![Box::pin(self.admin.clone().update_zone_metrics(context.stop.clone()))];
         if !context.settings.is_drill {
             tasks.push(Box::pin(self.clone().send_alerts(context.cluster.clone(), context.stop.clone())));
+            let (api, cluster, stop) = (self.clone(), context.cluster.clone(), context.stop.clone());
+            tasks
+                .push(Box::pin(async move { _ = stop.run_until_cancelled(api.sweep_acknowledgments(&cluster)).await }));
             let (cluster, backups) = (context.cluster.clone(), self.backups.clone());
             tasks.push(Box::pin(crate::time_sources::run(cluster, backups, context.stop.clone())));
         }

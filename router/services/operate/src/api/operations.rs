@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use dnc_api::{Call, Result};
+use dnc_core::catalog::access::Principal;
 use dnc_core::catalog::tenant::DEFAULT_TENANT_ID;
 use dnc_proto::v1;
 
@@ -40,10 +41,24 @@ impl OperateApi {
         Ok(self.collect_findings(&call.cluster, &principal, (&status.members, problems), backup, call.is_ready()).await)
     }
 
-    pub(crate) async fn collect_findings(
+    /// All findings, for this router's background tasks.
+    pub(crate) async fn own_findings(&self, cluster: &dnc_cluster::SharedCluster) -> v1::Findings {
+        let status = self.admin.status(/* is_router_ready */ true).await;
+        let (principal, backup) = (Principal::admin("alerts"), async { self.backups.status() });
+        self.collect_findings(
+            cluster,
+            &principal,
+            (&status.members, &status.problems),
+            backup,
+            /* is_ready */ true,
+        )
+        .await
+    }
+
+    async fn collect_findings(
         &self,
         cluster: &dnc_cluster::SharedCluster,
-        principal: &dnc_core::catalog::access::Principal,
+        principal: &Principal,
         (members, problems): (&[v1::ClusterMember], &[v1::ClusterProblem]),
         backup: impl Future<Output = dnc_backup::BackupStatus>,
         is_ready: bool,
@@ -62,6 +77,11 @@ impl OperateApi {
             tokio::join!(audit, gaps, backup, self.webhooks.list_all(principal.tenant), alerts, storage);
         let catalog = &cluster.snapshot().catalog;
         let due_exemptions = &self.due_counts.get(catalog, principal.tenant).await;
+        let server = self.server.as_ref();
+        let is_key_rejected = match server.filter(|_| is_cluster_wide && backup.log_problem.is_some()) {
+            Some(dir) => dir.is_key_rejected().await,
+            None => false,
+        };
         let inputs = FindingInputs {
             catalog,
             problems,
@@ -74,7 +94,11 @@ impl OperateApi {
             catalog_bytes: if is_cluster_wide { self.catalog_size.bytes(catalog).await } else { 0 },
             setup: findings::Setup {
                 storage,
-                is_link_open: self.server.as_ref().is_some_and(|dir| dir.state().is_link_open(dnc_clock::now_ms())),
+                is_key_rejected,
+                started_ms: server.map(|dir| dir.runtime().started_ms),
+                is_untrusted: server.is_some_and(|dir| dir.presents_own_certificate() && !dir.has_public_name()),
+                renewal_failure: server.and_then(|dir| dir.renewal_failure()),
+                is_link_open: server.is_some_and(|dir| dir.state().is_link_open(dnc_clock::now_ms())),
                 alert_problems,
                 are_alerts_off: self.alerts.are_off(catalog),
                 reload_problem: self.tls.reload_error(),
@@ -83,7 +107,11 @@ impl OperateApi {
             today: dnc_clock::today(),
             now_ms: dnc_clock::now_ms(),
         };
-        findings::list(&inputs, principal)
+        let mut findings = findings::list(&inputs, principal);
+        if is_cluster_wide {
+            self.acknowledgments.apply_to(cluster, &mut findings.findings).await;
+        }
+        findings
     }
 
     pub(crate) async fn list_nodes(&self, _: &Call, _: v1::ListNodesRequest) -> Result<v1::ClusterNodes> {

@@ -121,7 +121,7 @@ fn lag(status: &BackupStatus, now_ms: u64) -> Option<Finding> {
     };
     let message = match status.recovery_point_ms {
         Some(ms) => format!(
-            "the continuous backup is {seconds} s behind{cause}: losing the cluster would lose the changes since {}",
+            "losing the cluster would lose the changes since {}, because the continuous backup is {seconds} s behind{cause}",
             format_rfc3339(ms)
         ),
         None => format!("the backup location has no usable backup of this cluster{cause}"),

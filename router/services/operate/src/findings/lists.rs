@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use dnc_core::base::ids::TenantId;
+use dnc_core::catalog::Catalog;
 use dnc_core::catalog::tenant::Tenant;
 use dnc_core::catalog::view::{ListAvailability, RegistryCoverage};
 use dnc_core::number::area::Area;
@@ -84,6 +85,34 @@ pub fn all(inputs: &FindingInputs<'_>, tenant: Option<TenantId>) -> Vec<Finding>
     findings
 }
 
+/// What people call a registry's list.
+pub fn list_title(registry: &Registry) -> String {
+    let state = RegistryCoverage::from_registry(registry).jurisdiction.and_then(Jurisdiction::state_name);
+    match state.filter(|_| registry.kind == RegistryKind::State) {
+        _ if registry.name == "federal" => "the National DNC list".into(),
+        Some(state) => format!("the {state} DNC list"),
+        None => format!("the {} list", registry.name),
+    }
+}
+
+/// The days until the first part of a registry's active list expires; `None` if it has none that can.
+pub fn days_left(registry: &Registry, today: Date) -> Option<i64> {
+    let (_, content) = registry.active_version().filter(|_| registry.is_in_use() && registry.kind.can_expire())?;
+    Some(registry.settings.age_limit().days_left(content.coverage.oldest_list_date()?, today))
+}
+
+/// Whether a company buys the National DNC list, but not for this area code, so that it cannot call there anyway.
+fn is_never_called(catalog: &Catalog, area: Area) -> bool {
+    let federal = catalog.registries.values().filter(|it| it.kind == RegistryKind::Federal && it.is_in_use());
+    let coverages = Vec::from_iter(federal.map(|registry| (registry, RegistryCoverage::from_registry(registry))));
+    let lacks = |(registry, coverage): &(&Registry, RegistryCoverage)| {
+        coverage.availability == ListAvailability::Loaded
+            && registry.settings.waivers.is_empty()
+            && coverage.missing_areas().any(|missing| missing == area)
+    };
+    !coverages.is_empty() && coverages.iter().all(lacks) && catalog.tenants.values().all(|it| it.terms.requires.federal)
+}
+
 pub(super) fn load_command(registry: &Registry) -> String {
     match &registry.settings.fetch {
         Some(_) => format!("dnc sync {}", registry.name),
@@ -116,22 +145,22 @@ fn expiry_findings(
         let days_left = matching.clone().map(|(_, days_left)| *days_left).min()?;
         let areas: Vec<Area> = matching.filter_map(|(area, _)| *area).collect();
         let numbers = if areas.is_empty() {
-            "the numbers that it covers".into()
+            "unlisted numbers".into()
         } else {
             format!("numbers in {}", gaps::format_areas(&areas))
         };
         Some((days_left, numbers, areas))
     };
-    let fix = format!("load a newer list: {}", load_command(registry));
+    let (fix, title) = (format!("load a newer list: {}", load_command(registry)), list_title(registry));
     let expired = within(i64::MIN..=-1).map(|(days_left, numbers, areas)| {
         let message =
-            format!("the list in registry {name} expired {} ago: {numbers} are UNKNOWN", format_days(-days_left));
+            format!("calls to {numbers} are blocked, because {title} expired {} ago", format_days(-days_left));
         Finding::new(Critical, reason!("list_expired", registry = name, days_left, areas), message, fix.clone())
     });
     let expiring = within(0..=NOTICE_DAYS).map(|(days_left, numbers, areas)| {
         let when =
             if days_left == 0 { "at the end of today (UTC)".into() } else { format!("in {}", format_days(days_left)) };
-        let message = format!("the list in registry {name} expires {when}: {numbers} will be UNKNOWN");
+        let message = format!("calls to {numbers} will be blocked when {title} expires {when}");
         let severity = if awaits_next_quarter(registry, &content.coverage, inputs.now_ms) { Info } else { Warning };
         // Reference: The registry's list expires soon; load a newer one.
         Finding::new(severity, reason!("list_expiring", registry = name, days_left, areas), message, fix)
@@ -171,8 +200,8 @@ fn future_list(
     };
     let (name, today) = (&registry.name, inputs.today);
     let message = format!(
-        "the list in registry {name} is dated {list_date}, but this router's date is {today} (UTC): its unlisted numbers \
-         are UNKNOWN"
+        "calls are blocked, because {} is dated {list_date}, but this router's date is {today} (UTC)",
+        list_title(registry)
     );
     let fix = format!("correct the clocks; if they are right, load the list again: {} --force", load_command(registry));
     // Reference: The registry's list is dated in the future; correct the clocks, or load the list again.
@@ -185,7 +214,8 @@ fn coverage_gap(
     is_subscribed: impl Fn(Area) -> bool,
 ) -> Option<Finding> {
     let mut uncovered = gaps::uncovered(inputs.catalog, registry);
-    uncovered.retain(|area| is_subscribed(*area));
+    let is_state = registry.kind == RegistryKind::State;
+    uncovered.retain(|area| is_subscribed(*area) && !(is_state && is_never_called(inputs.catalog, *area)));
     let (coverage, name) = (RegistryCoverage::from_registry(registry), &registry.name);
     let required: Vec<Area> = uncovered.iter().copied().filter(|area| coverage.must_cover(*area)).collect();
     let (severity, areas) = match (registry.kind, coverage.availability) {
@@ -204,7 +234,7 @@ fn coverage_gap(
         ),
         ListAvailability::NeverLoaded => (
             reason!("list_missing", registry = name, areas),
-            "has no list",
+            "is not loaded",
             format!("load one: {}", load_command(registry)),
         ),
         _ => (
@@ -217,9 +247,14 @@ fn coverage_gap(
     let numbers = if registry.kind.is_official() {
         format!("numbers in {}", gaps::format_areas(&areas))
     } else {
-        "the numbers that it covered".into()
+        "unlisted numbers".into()
     };
-    Some(Finding::new(severity, reason, format!("registry {name} {state}: {numbers} are UNKNOWN"), fix))
+    Some(Finding::new(
+        severity,
+        reason,
+        format!("calls to {numbers} are blocked, because {} {state}", list_title(registry)),
+        fix,
+    ))
 }
 
 /// Such a registry must cover only what it has covered before, so it blocks nothing until its first list.
@@ -227,7 +262,7 @@ fn unloaded_litigation_list(registry: &Registry) -> Option<Finding> {
     let is_unloaded = RegistryCoverage::from_registry(registry).availability == ListAvailability::NeverLoaded;
     (registry.kind == RegistryKind::Litigation && is_unloaded).then(|| {
         let name = &registry.name;
-        let message = format!("the litigator list {name} was never loaded: its numbers are not blocked");
+        let message = format!("known litigators are not blocked, because {} was never loaded", list_title(registry));
         let fix = format!("load it: {}; or retire the registry", load_command(registry));
         // Reference: The registry has never had a list; load one, or retire the registry.
         Finding::new(Warning, reason!("list_never_loaded", registry = name), message, fix)
@@ -242,8 +277,8 @@ fn held_version(registry: &Registry) -> Option<Finding> {
     (newest.activated_ms == 0 && registry.active != Some(newest.id) && !is_loading).then(|| {
         let (name, version) = (&registry.name, newest.id);
         let message = format!(
-            "version {version} of registry {name} is newer than the active list, but is held and not in use: \
-             its new numbers are not blocked until it is activated"
+            "new numbers on {} are not blocked, because its version {version} is held for review",
+            list_title(registry)
         );
         Finding::new(
             Warning,
@@ -259,8 +294,11 @@ fn held_version(registry: &Registry) -> Option<Finding> {
 fn failed_sync(registry: &Registry) -> Option<Finding> {
     let name = &registry.name;
     registry.sync.last().filter(|last| last.outcome == SyncOutcome::Failed && registry.is_in_use()).map(|last| {
-        let message =
-            format!("the last load of registry {name} failed at {}", dnc_clock::format_rfc3339(last.completed_ms));
+        let message = format!(
+            "{} was not updated, because its last load failed at {}",
+            list_title(registry),
+            dnc_clock::format_rfc3339(last.completed_ms)
+        );
         Finding::new(
             Warning,
             // Reference: The registry's last sync failed; see its status for the cause, and retry.
@@ -274,7 +312,8 @@ fn failed_sync(registry: &Registry) -> Option<Finding> {
 fn active_waiver(registry: &Registry) -> Option<Finding> {
     let (name, waiver) = (&registry.name, registry.settings.waivers.first()?);
     let message = format!(
-        "registry {name} has a waiver ({}): numbers in the waived area codes can be CLEAR without its list",
+        "numbers in some area codes can be CLEAR without {}, because it has a waiver ({})",
+        list_title(registry),
         waiver.justification
     );
     Some(Finding::new(

@@ -2,6 +2,8 @@
 //! I/O.
 
 mod backups;
+mod causes;
+mod disks;
 mod lists;
 mod operations;
 mod platform;
@@ -20,6 +22,7 @@ use dnc_diagnostic::Reason;
 use dnc_proto::v1;
 use jiff::civil::Date;
 
+pub use self::lists::{days_left, list_title};
 pub use self::operations::MEMBER_PARAMS;
 pub use self::setup::Setup;
 
@@ -119,7 +122,7 @@ impl Finding {
         };
         let tenant = self.tenant.and_then(|id| catalog.tenants.get(&id)).map(|tenant| tenant.name.clone());
         let Finding { reason, message, fix, subject, .. } = self;
-        v1::Finding {
+        let finding = v1::Finding {
             severity: severity.into(),
             code: reason.code,
             params: reason.params,
@@ -127,6 +130,13 @@ impl Finding {
             fix,
             tenant: tenant.unwrap_or_default(),
             subject,
-        }
+            ..v1::Finding::default()
+        };
+        v1::Finding { id: crate::acknowledgments::id_of(&finding), ..finding }
+    }
+
+    /// The code of the problem behind the finding, if it has one, or else its own.
+    fn cause(&self) -> String {
+        self.reason.params.get("cause").map_or_else(|| self.reason.code.clone(), ToString::to_string)
     }
 }

@@ -3,6 +3,7 @@
 use dnc_core::catalog::Catalog;
 use dnc_diagnostic::reason;
 use dnc_proto::v1;
+use dnc_standalone::RenewalFailure;
 
 use super::Finding;
 use super::Severity::{Critical, Warning};
@@ -36,6 +37,13 @@ fn in_server_terms(text: &str) -> String {
 pub struct Setup {
     /// `None` unless this is `dnc server`.
     pub storage: Option<v1::ServerStorage>,
+    /// Whether its bucket denies access.
+    pub is_key_rejected: bool,
+    /// When its process started.
+    pub started_ms: Option<u64>,
+    /// Whether it has only a certificate of its own CA.
+    pub is_untrusted: bool,
+    pub renewal_failure: Option<RenewalFailure>,
     /// Whether the setup link of `dnc server` still works.
     pub is_link_open: bool,
     pub are_alerts_off: bool,
@@ -84,6 +92,14 @@ impl Setup {
         !(storage.disconnected && fix.ends_with(RECONNECT))
     }
 
+    /// Says so if the cause of a finding about the backup location is its key.
+    pub(super) fn name_key(&self, finding: &mut Finding) {
+        if self.is_key_rejected {
+            finding.message.push_str(". The bucket rejects the server's key");
+            finding.fix = "in the console, open Backups and alerts, and select Change the key".into();
+        }
+    }
+
     pub(super) fn findings(&self) -> Vec<Finding> {
         const ALERTS: &str = "in the console, open Backups and alerts, and then Alerts";
         let failing = |problem| {
@@ -108,10 +124,22 @@ impl Setup {
             // Reference: Browsers and dialers reject the server's certificate; install a valid one.
             Finding::new(Critical, reason!("certificate_rejected"), message, INSTALL)
         }));
+        findings.extend(self.renewal_failure.iter().map(|RenewalFailure { name, problem, expires_ms }| {
+            let (severity, effect) = match expires_ms {
+                Some(ms) => (Warning, format!("will reject {name} from {}", dnc_clock::format_rfc3339(*ms))),
+                None => (Critical, format!("reject {name}")),
+            };
+            let message =
+                format!("SMS providers and other clients {effect}, because its certificate is not renewed: {problem}");
+            let fix =
+                "correct that; the server keeps trying. To try now, open Backups and alerts, and then Certificate";
+            // Reference: The certificate of the server's public name cannot be renewed, and the message says why.
+            Finding::new(severity, reason!("certificate_renewal_failing"), message, fix)
+        }));
         let Some(storage) = &self.storage else { return findings };
         findings.extend(storage.disconnected.then(|| {
-            let message = "the backup disk is not connected: nothing is backed up or archived, and the server would not \
-                start again without it";
+            let message = "nothing is backed up or archived, because the backup disk is not connected; after a restart \
+                without it, calls would be blocked";
             // Reference: The disk with the backups is not connected; reconnect it.
             Finding::new(Critical, reason!("backup_disk_disconnected"), message, RECONNECT)
         }));
@@ -144,13 +172,13 @@ impl Setup {
                 // Reference: The current recovery file has not been downloaded, and backups cannot be restored without
                 // it.
                 reason!("backup_recovery_file_unsaved"),
-                "the current recovery file has not been downloaded: backups cannot be restored without it",
+                "backups cannot be restored, because the current recovery file has not been downloaded",
                 BACKUPS,
             ),
             (
                 self.are_alerts_off,
                 reason!("alerts_off"),
-                "alerts are off: no one is notified before a list expires",
+                "no one is notified before a list expires, because alerts are off",
                 ALERTS,
             ),
         ];

@@ -16,6 +16,7 @@ use super::{Finding, FindingInputs};
 /// How long before its expiry an API key is reported.
 const KEY_NOTICE_MS: u64 = 14 * DAY_MS;
 const SUBSCRIPTION_NOTICE_DAYS: i32 = 30;
+const FIRST_MESSAGE_MS: u64 = 3 * DAY_MS;
 /// A webhook's backlog is reported once it is older than this.
 const MAX_BACKLOG_MS: u64 = 900_000;
 
@@ -33,12 +34,16 @@ pub fn all(inputs: &FindingInputs<'_>, principal: &Principal) -> Vec<Finding> {
     }
     let may_list_webhooks = principal.roles().any(|role| role.permissions().contains(&Permission::Compliance));
     for (tenant, webhook) in inputs.webhooks.iter().filter(|(tenant, ..)| is_visible(Some(*tenant))) {
+        let stored = inputs.catalog.tenants.get(tenant).and_then(|tenant| tenant.webhooks.get(&webhook.name));
+        let created_ms = stored.and_then(|stored| uuid::Uuid::from_u128(stored.id.0).get_timestamp());
+        let created_ms = created_ms.map_or(0, |time| time.to_unix().0 * 1_000);
         // An operator on call must see the problem, even without the right to see the webhook.
         let name = if may_list_webhooks { webhook.name.clone() } else { "NAME".into() };
         let webhook = &v1::Webhook { name, ..webhook.clone() };
         findings.extend(
             webhook_findings(webhook, inputs.now_ms, &tenant_flag(*tenant))
                 .into_iter()
+                .chain(waiting_webhook(inputs, webhook, created_ms))
                 .map(|finding| finding.with_subject(Some(*tenant), &webhook.name)),
         );
     }
@@ -111,14 +116,14 @@ fn ftc_subscription(inputs: &FindingInputs<'_>, tenant: &Tenant) -> Option<Findi
             // last day.
             reason!("ftc_subscription_expired", date),
             format!(
-                "the FTC subscription expired on {last_day}: numbers that need the National DNC Registry are UNKNOWN"
+                "calls that need the National DNC list are blocked, because the FTC subscription expired on {last_day}"
             ),
         ),
         0..=SUBSCRIPTION_NOTICE_DAYS => (
             Warning,
             // Reference: The tenant's FTC subscription expires within 30 days; renew it, and enter its new last day.
             reason!("ftc_subscription_expiring", date),
-            format!("the FTC subscription expires on {last_day}, and calls will be blocked after that day"),
+            format!("calls will be blocked after {last_day}, when the FTC subscription expires"),
         ),
         _ => return None,
     };
@@ -150,14 +155,34 @@ fn expiring_keys(keys: Vec<&KeyRecord>, now_ms: u64) -> Vec<Finding> {
     expiring.into_iter().filter(|key| !successors.contains(&identity(key))).map(finding).collect()
 }
 
+/// A connection that has never worked must not look healthy. A provider may take days to send its first message.
+fn waiting_webhook(inputs: &FindingInputs<'_>, webhook: &v1::Webhook, created_ms: u64) -> Option<Finding> {
+    // A rejected request has its own finding.
+    let name = Some(&webhook.name).filter(|_| webhook.state == "waiting" && webhook.last_refusal_at.is_empty())?;
+    let is_unreachable = inputs.setup.is_untrusted && webhook.generic.is_none();
+    let (cause, fix) = match is_unreachable {
+        true => (
+            ", and SMS providers reject the server's own certificate",
+            "get a public certificate: in the console, open Backups and alerts, and then Certificate",
+        ),
+        false => ("", "send it a test opt-out, and check its URL at the sender"),
+    };
+    let severity = if is_unreachable || created_ms.abs_diff(inputs.now_ms) > FIRST_MESSAGE_MS { Warning } else { Info };
+    let message = format!("opt-outs may not be arriving, because webhook {name} has not received a message yet{cause}");
+    // Reference: An inbound webhook has not received its first message; send it a test, and check that the sender trusts
+    // the server's certificate.
+    Some(Finding::new(severity, reason!("inbound_waiting", webhook = name), message, fix))
+}
+
 fn webhook_findings(webhook: &v1::Webhook, now_ms: u64, tenant_flag: &str) -> Vec<Finding> {
     let (name, mut findings) = (&webhook.name, Vec::new());
     let mut add = |applies: bool, severity, reason, description: String, fix: String| {
-        findings.extend(applies.then(|| Finding::new(severity, reason, format!("webhook {name} {description}"), fix)));
+        findings.extend(applies.then(|| Finding::new(severity, reason, description, fix)));
     };
     let parse_ms = |time: &str| dnc_optouts::suppress::parse_time("time", time).ok();
     let log_hint = format!("see why with dnc webhook log {name}{tenant_flag}");
-    let description = format!("has been failing since {}: its events are not delivered", webhook.failing_since);
+    let description =
+        format!("events are not delivered, because webhook {name} has been failing since {}", webhook.failing_since);
     let (reason, fix) = if matches!(&*webhook.problem_code, "no_router" | "cannot_start") {
         (
             // Reference: No router is delivering the webhook's events; see its status for the cause.
@@ -180,10 +205,13 @@ fn webhook_findings(webhook: &v1::Webhook, now_ms: u64, tenant_flag: &str) -> Ve
         severity,
         // Reference: The webhook is paused, so its events are not delivered; resume it.
         reason!("webhook_paused", webhook = name),
-        format!("{description}: its events are not delivered"),
+        format!("events are not delivered, because webhook {name} {description}"),
         fix,
     );
-    let description = format!("has parked events that its receiver rejects: {}", webhook.parked);
+    let description = format!(
+        "some events are not delivered, because the receiver of webhook {name} rejects them: {}",
+        webhook.parked
+    );
     add(
         webhook.parked > 0,
         Warning,
@@ -192,7 +220,8 @@ fn webhook_findings(webhook: &v1::Webhook, now_ms: u64, tenant_flag: &str) -> Ve
         description,
         format!("{log_hint}; fix the receiver, or use dnc webhook skip {name} EVENT_ID{tenant_flag}"),
     );
-    let description = "has missed opt-out events, so its receiver may lack opt-outs".into();
+    let description =
+        format!("the receiver of webhook {name} may lack opt-outs, because the webhook has missed events");
     add(
         !webhook.missed_events_at.is_empty(),
         Critical,
@@ -203,7 +232,8 @@ fn webhook_findings(webhook: &v1::Webhook, now_ms: u64, tenant_flag: &str) -> Ve
     );
     let is_behind = webhook.state == "active"
         && parse_ms(&webhook.backlog_since).is_some_and(|since_ms| since_ms + MAX_BACKLOG_MS < now_ms);
-    let description = format!("is still sending events from {}", webhook.backlog_since);
+    let description =
+        format!("events arrive late: webhook {name} is still sending those from {}", webhook.backlog_since);
     add(
         is_behind,
         Warning,
@@ -215,7 +245,8 @@ fn webhook_findings(webhook: &v1::Webhook, now_ms: u64, tenant_flag: &str) -> Ve
     // An SMS provider retries, so a later message ends the warning. A CRM's rejected opt-out may never come again.
     let is_rejecting = parse_ms(&webhook.last_refusal_at).is_some_and(|at_ms| at_ms + DAY_MS > now_ms)
         && (webhook.generic.is_some() || parse_ms(&webhook.last_refusal_at) >= parse_ms(&webhook.last_message_at));
-    let description = format!("rejected a request at {}, so opt-outs may be lost", webhook.last_refusal_at);
+    let description =
+        format!("opt-outs may be lost, because webhook {name} rejected a request at {}", webhook.last_refusal_at);
     add(
         is_rejecting,
         Warning,

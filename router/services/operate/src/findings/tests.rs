@@ -117,6 +117,33 @@ fn due_exemptions_warn_only_when_the_monthly_query_is_a_week_late() {
 }
 
 #[test]
+fn a_state_list_need_not_cover_area_codes_outside_the_ftc_subscription() {
+    let incomplete_areas = |subscribed: &[&str]| {
+        let (mut catalog, backup) = (catalog_with_list(), backup_with_lag(5_000));
+        let set_areas = |registry: &mut dnc_core::registry::Registry, areas: &[&str]| {
+            let list_date = dnc_clock::today();
+            let source = SourceFile { list_date, file: "x.txt".into(), sha256: [0; 32], numbers: 0, last_change: None };
+            let version = registry.versions.values_mut().next_back().expect("a version");
+            let VersionState::Sealed(content) = &mut version.state else { panic!("the version should be complete") };
+            content.coverage =
+                Coverage::Areas(areas.iter().map(|area| (area.parse().unwrap(), source.clone())).collect());
+        };
+        let federal = catalog.registries.get_mut(&RegistryId(1)).expect("federal");
+        set_areas(federal, subscribed);
+        let mut state = federal.clone();
+        (state.id, state.name, state.kind) = (RegistryId(9), "fl".into(), RegistryKind::State);
+        state.settings.jurisdiction = "US-FL".into();
+        set_areas(&mut state, &["305"]);
+        catalog.registries.insert(state.id, state);
+        let findings = list(&inputs(&catalog, &backup), &Principal::admin("tests")).findings;
+        findings.into_iter().find(|finding| finding.subject == "fl").map(|finding| finding.message)
+    };
+    assert_eq!(incomplete_areas(&["305"]), None);
+    let message = incomplete_areas(&["305", "407"]).expect("a finding");
+    assert!(message.starts_with("calls to numbers in 407 are blocked, because the Florida DNC list"), "{message}");
+}
+
+#[test]
 fn retiring_the_last_federal_registry_is_critical() {
     let (mut catalog, backup) = (catalog_with_list(), backup_with_lag(5_000));
     catalog.registries.get_mut(&RegistryId(1)).expect("federal").retired = true;
@@ -288,10 +315,14 @@ fn audit_gaps_of_every_cause_are_reported_and_so_is_not_knowing() {
         let inputs = FindingInputs { audit: Some(&audit), audit_gaps, ..inputs(&catalog, &backup) };
         Vec::from_iter(codes(&inputs, None, Role::Admin).into_iter().filter(|code| code.contains("audit")))
     };
-    let gaps = |dropped_records, other_gaps| Some(GapCounts { dropped_records, other_gaps });
+    let gaps = |dropped_records, minutes: u64| {
+        let other_gaps = Vec::from_iter((minutes > 0).then(|| ("a:1".into(), 0..=minutes * 60_000)));
+        Some(GapCounts { dropped_records, other_gaps })
+    };
     assert!(found(gaps(0, 0)).is_empty());
     assert_eq!(found(gaps(7, 0)), ["warning audit_records_dropped"]);
-    assert_eq!(found(gaps(0, 1)), ["warning audit_records_missing"]);
+    assert_eq!(found(gaps(0, 5)), ["info audit_records_missing"]);
+    assert_eq!(found(gaps(0, 6)), ["warning audit_records_missing"]);
     assert_eq!(found(gaps(7, 1)).len(), 2);
     assert_eq!(found(None), ["info audit_gaps_unknown"]);
 }

@@ -75,6 +75,7 @@ fn view() -> Arc<View> {
         .collect(),
         rules: Arc::new([rule].into_iter().collect()),
         restore_unconfirmed: false,
+        may_be_replaced: false,
         unconfirmed_shards: Vec::new(),
     })
 }

@@ -61,7 +61,13 @@ impl<'a> FtcClient<'a> {
             "LoginOK" => Ok(()),
             // A maintenance page is no result of a login.
             "" => Err(LoginError::Other(SourceError::transient("the response to the login is not understood"))),
-            _ => Err(LoginError::Rejected(format!("{code:.40}"))),
+            "LoginFailed" | "LoginDisabled" | "InvalidCompanyID" | "CertificationNotAgreed" => {
+                Err(LoginError::Rejected(code))
+            }
+            // All operations share one list of codes, and the others say nothing about the password.
+            _ => Err(LoginError::Other(SourceError::permanent(format!(
+                "the FTC did not process the login ({code:.40})"
+            )))),
         }
     }
 
@@ -114,7 +120,13 @@ impl<'a> FtcClient<'a> {
         );
         let request = self.http.post(self.url).header("content-type", "text/xml; charset=utf-8");
         let response = request.header("SOAPAction", format!("\"{NAMESPACE}{operation}\"")).body(body).send().await;
-        response.and_then(Response::error_for_status).map_err(network_error)
+        let mut response = response.map_err(network_error)?;
+        let Err(error) = response.error_for_status_ref() else { return Ok(response) };
+        let body = response.chunk().await.ok().flatten().unwrap_or_default();
+        Err(match texts(&String::from_utf8_lossy(&body), "faultstring").first().and_then(|text| text.lines().next()) {
+            Some(fault) => SourceError::transient(format!("the FTC responded \"{fault:.200}\"")),
+            None => network_error(error),
+        })
     }
 }
 

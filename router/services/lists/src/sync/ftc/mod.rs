@@ -13,6 +13,7 @@ use dnc_core::catalog::Change;
 use dnc_core::number::area::Area;
 use dnc_core::registry::Registry;
 use dnc_core::registry::list_name::date_in_name;
+use dnc_diagnostic::Diagnose;
 use dnc_files::parse_list_name;
 use dnc_remote::{LOCATION_NOT_ALLOWED, Location, RetryHint, SourceError};
 use jiff::civil::Date;
@@ -22,12 +23,15 @@ use self::client::{FtcClient, LoginError};
 use self::envelope::disk_error;
 use super::download::Download;
 use super::progress::SyncPhase;
+use super::retry;
 use super::run::{SyncResult, SyncRun, SyncRunError};
 use crate::import;
 
 pub const SERVICE_URL: &str = "https://telemarketing.donotcall.gov/DownloadSvc/DownloadSvc.asmx";
 /// The extension of a stored response that awaits its import.
 const PENDING: &str = ".soap";
+/// The extension of an empty file that records that an area code's list was downloaded and dealt with.
+const DONE: &str = ".done";
 const MAX_STORED_AGE: Duration = Duration::from_secs(3 * 86_400);
 
 pub fn is_service(url: &str) -> bool {
@@ -53,7 +57,7 @@ impl SyncRun<'_> {
         let cluster = snapshot.catalog.bootstrap.as_ref().map_or(0, |config| config.cluster);
         let (dir, mut problems) = (self.spool_dir.join(format!("ftc-{cluster:032x}-{}", registry.id)), Vec::new());
         tokio::fs::create_dir_all(&dir).await.map_err(disk_error)?;
-        let mut offered = Vec::new();
+        let (mut offered, mut empty_areas) = (Vec::new(), Vec::new());
         let fetched =
             self.run_cancelable(self.fetch_new(registry, (url, key), &dir, &mut offered, &mut problems)).await?;
         problems.extend(fetched.err().map(|error| error.to_string()));
@@ -72,7 +76,15 @@ impl SyncRun<'_> {
                 Err(_) if self.stop.is_cancelled() => return Err(SyncRunError::Canceled),
                 Err(_) if batch.len() > 1 => batches.extend([batch.split_off(batch.len() / 2), batch]),
                 Err(SyncRunError::Import { cause: import::Error::Held { .. }, .. }) => held.extend(batch),
-                Err(error) => problems.push(error.to_string()),
+                // A new area code can have no registered number yet.
+                Err(SyncRunError::Import { cause, .. })
+                    if cause.reason().code == "file_empty" && is_for_new_area(registry, &batch[0]) =>
+                {
+                    finish(&dir, &batch[0]).await?;
+                    offered.retain(|name| *name != batch[0]);
+                    empty_areas.extend(area_of(&batch[0]).map(|area| area.to_string()));
+                }
+                Err(error) => problems.push(explain(&error)),
             }
         }
         // A held version can be activated only if no other was activated after it.
@@ -97,6 +109,10 @@ impl SyncRun<'_> {
         if summary.message.is_empty() {
             summary.message = "the FTC has no newer list".into();
         }
+        if !empty_areas.is_empty() {
+            let areas = empty_areas.join(", ");
+            summary.message = format!("{areas}: no registered numbers yet, so they stay UNKNOWN; {}", summary.message);
+        }
         review
     }
 
@@ -115,8 +131,7 @@ impl SyncRun<'_> {
         let login = login.ok_or_else(|| SourceError::permanent("no valid FTC login is stored; enter it again"))?;
         let mut client = FtcClient::new(url, login, self.options)?;
         self.progress.start_phase(SyncPhase::Listing, 0);
-        self.log_in(&mut client, registry, dir).await?;
-        let entries = client.list().await?;
+        let entries = self.list_files(&mut client, registry, dir).await?;
         if entries.is_empty() || entries.len() > self.max_files {
             return Err(SourceError::permanent(format!(
                 "the FTC lists {} files; check your subscription",
@@ -126,7 +141,7 @@ impl SyncRun<'_> {
         let stored = pending_files(registry, dir).await.map_err(disk_error)?;
         for entry in entries {
             let Some(name) = file_name(&entry) else {
-                problems.extend(describe_error(registry, &stored, &entry));
+                problems.extend(describe_error(registry, (dir, &stored), &entry).await);
                 continue;
             };
             offered.push(name.clone());
@@ -146,6 +161,24 @@ impl SyncRun<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Logs in and lists the files. Neither uses up a download, so both are retried.
+    async fn list_files(
+        &self,
+        client: &mut FtcClient<'_>,
+        registry: &Registry,
+        dir: &Path,
+    ) -> Result<Vec<String>, SourceError> {
+        let (mut backoff, mut attempt) = (retry::policy(self.options).backoff(), 0);
+        loop {
+            let error = match async { self.log_in(client, registry, dir).await.map(|()| client.list())?.await }.await {
+                Ok(entries) => return Ok(entries),
+                Err(error) => error,
+            };
+            tokio::time::sleep(retry::delay(self.options, attempt, &error, backoff.next_delay()).ok_or(error)?).await;
+            attempt += 1;
+        }
     }
 
     /// Returns the service's result code.
@@ -206,9 +239,36 @@ impl SyncRun<'_> {
             self.import_files(registry, files, summary).await?;
         }
         for name in names {
-            tokio::fs::remove_file(stored_path(dir, name)).await.map_err(disk_error)?;
+            finish(dir, name).await?;
         }
         Ok(())
+    }
+}
+
+/// Deletes a stored response, and records that today's download of its area code needs no other.
+async fn finish(dir: &Path, name: &str) -> Result<(), SourceError> {
+    tokio::fs::write(done_path(dir, area_of(name)), "").await.map_err(disk_error)?;
+    tokio::fs::remove_file(stored_path(dir, name)).await.map_err(disk_error)
+}
+
+fn done_path(dir: &Path, area: Option<Area>) -> PathBuf {
+    dir.join(area.map_or_else(|| "all".into(), |area| area.to_string()) + DONE)
+}
+
+/// Whether a file is for one area code that the registry has no list of.
+fn is_for_new_area(registry: &Registry, name: &str) -> bool {
+    let has_had =
+        |area| registry.versions.values().filter_map(|it| it.content()).any(|it| it.by_area.contains_key(&area));
+    area_of(name).is_some_and(|area| !has_had(area))
+}
+
+fn explain(error: &SyncRunError) -> String {
+    match error {
+        SyncRunError::Import { files, cause } if cause.reason().code == "coverage_missing" => format!(
+            "the FTC sent a file without an area code. For the whole country, enter the login again and select all area \
+             codes (--all-area-codes). For one state, set the registry's area codes (--covers), and sync again ({files})"
+        ),
+        error => error.to_string(),
     }
 }
 
@@ -249,14 +309,16 @@ fn is_newer(registry: &Registry, name: &str) -> bool {
 
 /// The service lists a file that was fetched today as its area code, a colon and a sentence. That is no problem if this
 /// cluster has the file.
-fn describe_error(registry: &Registry, stored: &[String], entry: &str) -> Option<String> {
+async fn describe_error(registry: &Registry, (dir, stored): (&Path, &[String]), entry: &str) -> Option<String> {
     let Some((label, _)) = entry.split_once(':').filter(|(_, text)| text.to_lowercase().contains("already downloaded"))
     else {
         return Some(format!("the FTC responded \"{entry:.80}\"; check your subscription"));
     };
     // The FTC's day can be behind the day in UTC.
     let area = label.trim().parse().ok();
+    let done_at = tokio::fs::metadata(done_path(dir, area)).await.and_then(|file| file.modified());
     let is_here = active_date(registry, area) >= dnc_clock::today().yesterday().ok()
+        || done_at.is_ok_and(|at| at.elapsed().is_ok_and(|age| age < dnc_clock::DAY))
         || stored.iter().any(|name| area_of(name) == area);
     (!is_here)
         .then(|| format!("the list for {label:.20} was already downloaded today, and can be fetched again tomorrow"))

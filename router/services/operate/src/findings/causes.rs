@@ -1,0 +1,46 @@
+//! One cause gives one finding. On a single server, a full disk or an unreachable backup location breaks several parts at
+//! once, and only the finding that names the cause is kept.
+
+use super::Finding;
+
+/// What a backup location that cannot be used leads to, with the finding that explains it best first.
+const LOCATION: [&str; 9] = [
+    "replacement_unchecked",
+    "backup_disk_disconnected",
+    "backup_lag",
+    "backup_failing",
+    "archive_unreachable",
+    "archive_behind",
+    "backup_unverified",
+    "replaced_cluster_unreadable",
+    "audit_gaps_unknown",
+];
+/// What a disk that cannot be written leads to, besides a backup that falls behind.
+const DISK: [&str; 9] = [
+    "node_read_only",
+    "voter_read_only",
+    "no_leader",
+    "no_quorum",
+    "meta_unavailable",
+    "not_ready",
+    "lists_loading",
+    "replicas_not_running",
+    "disk_low",
+];
+
+pub fn is_about_location(finding: &Finding) -> bool {
+    LOCATION.contains(&finding.cause().as_str())
+}
+
+pub fn keep_only_causes(findings: &mut Vec<Finding>) {
+    if findings.iter().any(|finding| finding.cause() == "writes_refused") {
+        findings.retain(|finding| {
+            let cause = finding.cause();
+            let is_archive = finding.reason.code == "archive_failing";
+            !DISK.contains(&cause.as_str()) && !LOCATION[2..].contains(&cause.as_str()) && !is_archive
+        });
+    }
+    let rank = |finding: &Finding| Some((finding.severity, LOCATION.iter().position(|code| *code == finding.cause())?));
+    let best = findings.iter().filter_map(rank).min();
+    findings.retain(|finding| rank(finding).is_none_or(|rank| Some(rank) == best));
+}
