@@ -144,6 +144,8 @@ def test_a_restart_on_a_full_disk_sends_its_alert(server, stack):
     server.processes.kill("server")
     server.fill_disk()
     server.launch()
-    wait_for("the alert arrives", lambda: any("being refused, because the disk is full" in alert for alert in outside.alerts))
+    # Each round of alerts waits for reads that time out.
+    wait_for("an alert arrives", lambda: outside.alerts, 120)
+    assert "being refused, because the disk is full" in outside.alerts[0] and "node 1" not in outside.alerts[0]
     server.free_disk()
     wait_for("checks work again", lambda: "CLEAR" in request(server, f"GET /dnc/check/{UNLISTED}", None).text)

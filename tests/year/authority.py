@@ -9,6 +9,8 @@ from pathlib import Path
 from clock import Clock
 from mock_server import MockServer, QuietHandler
 
+NAME = "sms.example.com"
+
 
 def decode(text: str) -> bytes:
     return base64.urlsafe_b64decode(text + "==")
@@ -25,7 +27,10 @@ class Authority(MockServer):
         self._openssl(f"req -x509 -newkey rsa:2048 -nodes -subj /CN=authority -days 999 -keyout {self._key} -out {self._key}.crt")
 
     def issue(self, request: bytes) -> None:
-        signer = f"-CA {self._key}.crt -CAkey {self._key}"
+        # Without a file of extensions, OpenSSL 3.0 issues version 1 certificates.
+        extensions = self._key.with_suffix(".ext")
+        extensions.write_text("extendedKeyUsage=serverAuth\n")
+        signer = f"-CA {self._key}.crt -CAkey {self._key} -extfile {extensions}"
         self.chain = self._openssl(f"x509 -req -inform DER -copy_extensions copy {signer} -days {self.lifetime_days}", request)
 
     def _openssl(self, arguments: str, given: bytes = b"") -> bytes:
@@ -38,9 +43,11 @@ class Handler(QuietHandler):
 
     def handle_request(self) -> None:
         url, request = self.server.url, self.rfile.read(int(self.headers.get("content-length", 0)))
-        result: dict[str, object] = {"status": "ready", "authorizations": [], "finalize": f"{url}/finalize"}
+        result: dict[str, object] = {"status": "ready", "authorizations": [f"{url}/valid"], "finalize": f"{url}/finalize"}
         if self.path == "/directory":
             result = {name: f"{url}/{name}" for name in ("newNonce", "newAccount", "newOrder")}
+        if self.path == "/valid":
+            result = {"status": "valid", "identifier": {"type": "dns", "value": NAME}, "challenges": []}
         if self.path == "/finalize" and not self.server.is_down:
             self.server.issue(decode(json.loads(decode(json.loads(request)["payload"]))["csr"]))
         if self.path == "/newOrder":

@@ -88,7 +88,10 @@ time_t time(time_t *result) {
 int statvfs(const char *restrict path, struct statvfs *restrict status) {
     const char *marker = getenv("YEAR_FULL_DISK");
     int result = REAL(statvfs)(path, status);
-    if (result == 0 && marker && access(marker, F_OK) == 0) status->f_bavail = status->f_bfree = (20 << 20) / status->f_frsize;
+    /* Otherwise the disk is empty, so that the machine's own free space causes no warning. */
+    if (result == 0 && marker) {
+        status->f_bavail = status->f_bfree = access(marker, F_OK) == 0 ? (20 << 20) / status->f_frsize : status->f_blocks;
+    }
     return result;
 }
 

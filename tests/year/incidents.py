@@ -6,13 +6,13 @@ from collections.abc import Callable
 from contextlib import closing
 from datetime import timedelta
 
-from authority import Authority
+from authority import NAME, Authority
 from bucket import Bucket
 from harness import wait_for
 from outside import Outside
 from server import Response, Server, send
 
-PUBLIC_NAME = {"name": "sms.example.com", "accept_terms": True}
+PUBLIC_NAME = {"name": NAME, "accept_terms": True}
 # No one in the model has these numbers.
 STRANGERS = "2015550141", "2015550142"
 # More than the minute for which a brief failure is not sent.

@@ -42,10 +42,11 @@ impl NamedCertificate {
     /// Parses a chain and its key, and checks that they belong together and are for `name`.
     pub fn from_pem(name: &str, pem: &str) -> Result<Self, LoadError> {
         let named = Self::unchecked(name, pem)?;
-        named.key.keys_match().map_err(LoadError::Mismatch)?;
+        let unusable = |reason| LoadError::Unusable("the CA's response".into(), reason);
+        named.key.keys_match().map_err(|error| unusable(format!("does not fit its key: {error}")))?;
         match named.certificate.matches_host(name) {
             true => Ok(named),
-            false => Err(LoadError::Unusable("the CA's response".into(), format!("is not for {name}"))),
+            false => Err(unusable(format!("is not for {name}"))),
         }
     }
 

@@ -6,6 +6,7 @@
 
 use dnc_core::base::ids::ShardId;
 use dnc_diagnostic::{Diagnostic, reason};
+use dnc_proto::internal::{VoterState, VotersResponse};
 
 use super::advice::{Command, offer};
 use super::snapshot::{ClusterSnapshot, ShardStatus};
@@ -150,7 +151,7 @@ fn writes_refused(snapshot: &ClusterSnapshot) -> Option<Problem> {
     let shards = Vec::from_iter(refused.iter().map(|shard| shard.id));
     let effect = if has_quorum { "opt-outs" } else { "checks and opt-outs" };
     let message = match snapshot.catalog.nodes.len() {
-        1 => format!("{effect} are being refused, because {}", error.replacen("its disk", "the disk", 1)),
+        1 => refusal_on_one_disk(effect, error),
         _ => format!(
             "{effect} for {} are being refused, because none of their nodes can write; node {first} reports that {error}",
             format_shards(&shards)
@@ -163,6 +164,22 @@ fn writes_refused(snapshot: &ClusterSnapshot) -> Option<Problem> {
         diagnostic: reason!("writes_refused", shards).message(message),
         advice: DISK_ADVICE.into(),
     })
+}
+
+/// Reports that the only node cannot start, because that needs a write to the only voter, whose disk fails.
+pub fn start_blocked(snapshot: &ClusterSnapshot, voters: &VotersResponse) -> Option<Problem> {
+    let [voter] = Vec::from_iter(voters.members())[..] else { return None };
+    let is_node_down = snapshot.catalog.nodes.len() == 1 && !snapshot.unreachable_nodes().is_empty();
+    let shards = Vec::from_iter(snapshot.shards.iter().map(|shard| shard.id));
+    (is_node_down && voter.state() == VoterState::Votes && !voter.why.is_empty()).then(|| Problem {
+        severity: Severity::Down,
+        diagnostic: reason!("writes_refused", shards).message(refusal_on_one_disk("checks and opt-outs", &voter.why)),
+        advice: DISK_ADVICE.into(),
+    })
+}
+
+fn refusal_on_one_disk(effect: &str, error: &str) -> String {
+    format!("{effect} are being refused, because {}", error.replacen("its disk", "the disk", 1))
 }
 
 /// The advice for an unhealthy disk.

@@ -197,6 +197,7 @@ impl ClusterAdmin {
             .map(|config| format!("{:032x}", config.cluster))
             .unwrap_or_default();
         let snapshot = reports.snapshot().with_voters(&voters);
+        extra_problems.extend(voters.as_ref().ok().and_then(|voters| health::start_blocked(&snapshot, voters)));
         let zones = Zones::new(&snapshot, voters.as_ref().ok());
         extra_problems.extend(zones.iter().flat_map(|zones| zones.problems(&snapshot)));
         let zone_tolerance = zones.as_ref().map(Zones::tolerance);

@@ -16,8 +16,9 @@ const LOCATION: [&str; 9] = [
     "audit_gaps_unknown",
 ];
 /// What a disk that cannot be written leads to, besides a backup that falls behind.
-const DISK: [&str; 9] = [
+const DISK: [&str; 10] = [
     "node_read_only",
+    "node_unreachable",
     "voter_read_only",
     "no_leader",
     "no_quorum",
