@@ -52,7 +52,7 @@ def test_dialers_keep_their_key_and_their_ca_when_a_server_becomes_a_cluster(ser
     processes.stop("server")
 
     restore, take_over = start_cluster(processes, stack, "--recovery-file=recovery.json")
-    wait_for("the cluster has bootstrapped", lambda: "not bootstrapped" not in processes.run(*restore, code=None).stderr)
+    wait_for("the cluster has started", lambda: "retry later" not in processes.run(*restore, code=None).stderr)
     processes.run(*take_over)
     assert "agent-7" in processes.run("audit", "history", "2015550122").stdout
     processes.cli_variables |= {"DNC_CA": str(server.data / "ca.crt"), "DNC_KEY_FILE": "dialer.key"}
