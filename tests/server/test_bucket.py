@@ -1,13 +1,14 @@
 """`dnc server` with its backups in a bucket."""
 
+import json
 import shutil
 from collections import Counter
 from contextlib import closing
 from datetime import timedelta
 
-from harness import wait_for
+from harness import Processes, wait_for
 from outside import Outside
-from server import send
+from server import Server, send
 
 LISTED, OPTED_OUT, UNLISTED = "2015550100", "2015550122", "2015550123"
 # Amazon's list prices in dollars.
@@ -114,6 +115,33 @@ def test_a_new_key_needs_no_restart_and_an_old_recovery_file_asks_for_it(server,
     server.api("POST", "/setup", step | bucket.key())
     server.wait_for_start(starts)
     wait_for("the server is restored", lambda: "LISTED" in request(server, f"GET /dnc/check/{OPTED_OUT}", None, dialer).text)
+
+
+def test_a_replacement_stops_calls_while_the_old_server_cannot_hand_over_its_opt_outs(server, bucket, clock, stack, tmp_path):
+    set_up(server)
+    server.move_to(bucket.location())
+    recovery_file = server.api("POST", "/cluster/server/recovery-file")["content"]
+    back_up(server, clock)
+    bucket.key_id = "second-key"
+    opt_out(server)
+    server.processes.kill("server")
+
+    (tmp_path / "new").mkdir()
+    new = Server(Processes(tmp_path / "new", stack), clock)
+    new.start()
+    new.api("POST", "/setup", {"token": new.setup_token(), "recovery_file": recovery_file} | bucket.key())
+    new.wait_for_start(1)
+    wait_for("it is restored", lambda: new.processes.run("backup", "take-over", code=None).returncode == 0)
+
+    def verdict():
+        return json.loads(request(new, f"GET /dnc/check/{OPTED_OUT}", None).text).get("verdict")
+
+    wait_for("calls resume", lambda: verdict() == "CLEAR")
+    server.launch()
+    wait_for("calls stop", lambda: verdict() == "UNKNOWN")
+    wait_for("it says why", lambda: any("(1) that it cannot write" in finding["message"] for finding in new.findings()))
+    server.api("PUT", "/cluster/server/bucket-key", bucket.key())
+    wait_for("the opt-out arrives", lambda: verdict() == "LISTED")
 
 
 def test_an_idle_server_costs_under_2_dollars_a_month_and_stays_within_a_minute(server, bucket, clock, stack):

@@ -95,7 +95,7 @@ mod tests {
             let (kind, import) = (AnswerKind::Deactivated, Some(RequestId(index as u128 / 6_000)));
             let answers =
                 AnswerLog(vec![ReassignedAnswer { answered_on: day, since: day, kind, import, is_undone: false }]);
-            if let Ok(number) = PhoneNumber::from_u64(random.random_range(12_000_000_000..20_000_000_000)) {
+            if let Ok(number) = random.random_range(2_000_000_000..10_000_000_000_u64).to_string().parse() {
                 written.push(Record::Answers { tenant, number, answers });
                 assert!(groups.offer(written.last().unwrap().clone()).is_none());
             }

@@ -61,7 +61,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 pub use self::api::BackupApi;
-pub use self::change_log::LogCorruption;
+pub use self::change_log::{LogCorruption, count_changes};
 pub use self::continuous::ContinuousBackup;
 pub use self::error::Error;
 use self::manifest::Manifest;

@@ -92,7 +92,9 @@ impl Acknowledgments {
 
 async fn update(cluster: &SharedCluster, edit: impl Fn(&mut Stored) -> Result<()>) -> Result<()> {
     let unavailable = |cause: &dyn std::fmt::Display| {
-        Error::of(FailureKind::Unavailable, reason!("unavailable").message(format!("nothing was changed: {cause}")))
+        // Reference: The acknowledgments of warnings cannot be read or written now; retry.
+        let reason = reason!("acknowledgments_unavailable");
+        Error::of(FailureKind::Unavailable, reason.message(format!("cannot store the change: {cause}")))
     };
     let read = shared_values::read::<Stored>(cluster, SharedValueName::Acknowledgments).await;
     let (version, before) = read.map_err(|error| unavailable(&error))?;

@@ -133,8 +133,9 @@ fn restore_unconfirmed(catalog: &Catalog) -> Option<Problem> {
     Some(Problem {
         severity: Severity::Down,
         diagnostic: reason!("restore_unconfirmed", since = since.clone().unwrap_or_default(), kind).message(format!(
-            "the cluster was restored from backup {}, and later opt-outs may be missing: unlisted numbers are UNKNOWN",
-            restored.backup_id()
+            "calls are blocked, because the cluster was restored from backup {}, and opt-outs since {} may be missing",
+            restored.backup_id(),
+            since.as_deref().unwrap_or("then")
         )),
         advice: format!(
             "{caution}re-enter the opt-outs, revocations, list changes, rules, settings and legal holds since {} (see \

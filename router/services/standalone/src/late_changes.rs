@@ -142,8 +142,10 @@ impl StandaloneApi {
         let settings = Vec::from_iter(settings.map(|(_, name)| name.as_str())).join("; ");
         let access = if has_later_keys && !lacks_keys { gaps().access } else { Vec::new() };
         let missing = [
-            (count > 0)
-                .then(|| format!("changes of opt-outs or exemptions ({count}), whose backups are in {}", old.location)),
+            (count > 0).then(|| match old.is_stranded {
+                true => format!("changes of opt-outs or exemptions ({count}) that it cannot write to {}", old.location),
+                false => format!("changes of opt-outs or exemptions ({count}), whose backups are in {}", old.location),
+            }),
             lacks_settings.then(|| format!("changes of lists, rules or settings (most recently: {settings})")),
             lacks_keys.then(|| {
                 "activity of people or API keys that cannot be read from here, which may include revocations".into()
@@ -173,7 +175,8 @@ impl StandaloneApi {
             *handled = std::array::from_fn(|index| handled[index].max(old.positions()[index]));
             if let Some(notice) = notice {
                 state.missing_changes = notice;
-                state.missing_changes_command = if count > 0 || lacks_keys { command } else { String::new() };
+                state.missing_changes_command =
+                    if (count > 0 || lacks_keys) && !old.is_stranded { command } else { String::new() };
             }
         };
         dir.update(remember).await.map_err(disk_error)

@@ -33,6 +33,8 @@ const PATH: &str = "/api/v1/setup/lineage";
 const INTERVAL: Duration = Duration::from_secs(3);
 /// Long enough for a replacement's next exchange.
 const START_DELAY: Duration = Duration::from_secs(5);
+/// How long a replaced server may take to write its last changes to its location, before it reports them as stranded.
+const HANDOVER_LIMIT: Duration = Duration::from_secs(10);
 const MAX_MESSAGE_BYTES: usize = 64 << 10;
 const MAX_KEPT_MESSAGES: usize = 16;
 
@@ -50,6 +52,9 @@ pub struct Lineage {
     pub changed_settings: Vec<(u64, String)>,
     /// The revision of its last change of a user or an API key, once that is in its backup location.
     pub keys_revision: u64,
+    /// Whether it cannot write to its location. The positions above then include what is not written there.
+    #[serde(default)]
+    pub is_stranded: bool,
 }
 
 /// A server's ID and those of the servers that it replaces.
@@ -162,6 +167,8 @@ pub struct Peers {
     successor: parking_lot::Mutex<Option<u128>>,
     /// The servers that this one replaces, as they last described themselves.
     predecessors: parking_lot::Mutex<BTreeMap<u128, Lineage>>,
+    /// Since when this replaced server has changes that its location lacks, and its count of all changes.
+    backlog: parking_lot::Mutex<Option<(Instant, u64)>>,
     /// The latest messages under another key. An old server sends them here if its URL is repointed before the restore.
     unopened: parking_lot::Mutex<VecDeque<(Instant, SealedLineage)>>,
 }
@@ -223,13 +230,26 @@ impl ServerDir {
 impl StandaloneApi {
     fn lineage(&self, dir: &ServerDir, cluster: &SharedCluster) -> Option<Lineage> {
         let (status, revision) = (self.backups.status(), cluster.snapshot().catalog.keys.revision);
+        let stranded = dir.peers().backlog.lock().filter(|(since, _)| since.elapsed() > HANDOVER_LIMIT);
         Some(Lineage {
             location: dir.access().url,
             changed_settings: crate::late_changes::changed_settings(&cluster.snapshot().catalog),
-            logged_changes: status.logged_changes,
-            keys_revision: if revision <= status.logged_revision { revision } else { 0 },
+            logged_changes: stranded.map_or(status.logged_changes, |(_, changes)| changes),
+            keys_revision: if revision <= status.logged_revision || stranded.is_some() { revision } else { 0 },
+            is_stranded: stranded.is_some(),
             ..Lineage::of(cluster)?
         })
+    }
+
+    async fn measure_backlog(&self, dir: &ServerDir, cluster: &SharedCluster) {
+        if dir.successor().is_some()
+            && let Ok(changes) = dnc_backup::count_changes(cluster).await
+        {
+            let (status, revision) = (self.backups.status(), cluster.snapshot().catalog.keys.revision);
+            let is_behind = changes > status.logged_changes || revision > status.logged_revision;
+            let mut backlog = dir.peers().backlog.lock();
+            *backlog = is_behind.then(|| (backlog.map_or_else(Instant::now, |(since, _)| since), changes));
+        }
     }
 
     /// Never returns.
@@ -256,6 +276,7 @@ impl StandaloneApi {
             };
             tokio::join!(
                 futures::future::join_all(dir.state().urls.into_iter().map(contact)),
+                self.measure_backlog(dir, cluster),
                 tokio::time::sleep(INTERVAL)
             );
         }

@@ -157,6 +157,11 @@ pub async fn feed_ends(cluster: &SharedCluster) -> Result<Vec<FeedPosition>, Err
         .await
 }
 
+/// Returns the number of changes of opt-outs and exemptions that the shards have, whether they are logged or not.
+pub async fn count_changes(cluster: &SharedCluster) -> Result<u64, Error> {
+    Ok(Checkpoint { positions: feed_ends(cluster).await?, ..Checkpoint::default() }.change_count())
+}
+
 fn digest(bytes: &[u8]) -> String {
     hex(&Sha256::digest(bytes)[..16])
 }

@@ -114,7 +114,7 @@ fn lag(status: &BackupStatus, now_ms: u64) -> Option<Finding> {
         let is_unknown = status.expected_since_ms.is_some() && status.recovery_point_ms.is_none();
         let (severity, message) = match is_unknown {
             true => (Critical, format!("this router has not been able to read the backup since it started{cause}")),
-            false => (Warning, format!("writing to the backup location failed{cause}")),
+            false => (Warning, format!("backups are delayed by a failure{cause}")),
         };
         // Reference: Backups are failing; check the router's access to the backup location.
         return (!cause.is_empty()).then(|| Finding::new(severity, reason!("backup_failing"), message, CHECK_ACCESS));
@@ -124,6 +124,7 @@ fn lag(status: &BackupStatus, now_ms: u64) -> Option<Finding> {
             "losing the cluster would lose the changes since {}, because the continuous backup is {seconds} s behind{cause}",
             format_rfc3339(ms)
         ),
+        None if status.log_problem.is_some() => format!("changes are not being backed up{cause}"),
         None => format!("the backup location has no usable backup of this cluster{cause}"),
     };
     // Reference: The backup is behind, so losing the cluster would lose recent changes; check the backup location.

@@ -41,6 +41,11 @@ pub fn keep_only_causes(findings: &mut Vec<Finding>) {
             !DISK.contains(&cause.as_str()) && !LOCATION[2..].contains(&cause.as_str()) && !is_archive
         });
     }
+    // A replaced server needs its location only to hand over its last changes.
+    if findings.iter().any(|finding| finding.cause() == "cluster_replaced") {
+        findings
+            .retain(|finding| !["backup_recovery_file_unsaved", "other_cluster_backups"].contains(&&*finding.cause()));
+    }
     let rank = |finding: &Finding| Some((finding.severity, LOCATION.iter().position(|code| *code == finding.cause())?));
     let best = findings.iter().filter_map(rank).min();
     findings.retain(|finding| rank(finding).is_none_or(|rank| Some(rank) == best));

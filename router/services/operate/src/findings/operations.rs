@@ -164,7 +164,8 @@ fn gap_findings(inputs: &FindingInputs<'_>) -> Vec<Finding> {
         let gaps = other_gaps.len();
         let others =
             if gaps > 1 { format!(" (the longest of {gaps} gaps in the last 24 hours)") } else { String::new() };
-        let message = format!("checks from {from} to {to} may have no evidence, because {cause}{others}");
+        let period = if from_ms == 0 { format!("before {to}") } else { format!("from {from} to {to}") };
+        let message = format!("checks and changes {period} may have no evidence, because {cause}{others}");
         let fix = "if you scrubbed leads in that time, scrub them again; otherwise, nothing";
         let severity = if to_ms - from_ms > MAX_SHORT_GAP_MS { Warning } else { Info };
         // Reference: A crash, outage or restore left a gap in the audit log in the last 24 hours; scrub the leads of

@@ -55,7 +55,7 @@ pub struct Setup {
 
 impl Setup {
     /// Replaces advice about routers and settings, which `dnc server` manages itself.
-    /// Returns `false` if the finding is only an effect of a disconnected disk.
+    /// Returns `false` if the finding is only an effect of another.
     pub(super) fn adapt(&self, finding: &mut Finding, catalog: &Catalog) -> bool {
         let Some(storage) = &self.storage else { return true };
         finding.message = in_server_terms(&finding.message);
@@ -65,8 +65,11 @@ impl Setup {
             "cluster_down" if cause.as_deref() == Some("cluster_replaced") => REPLACED,
             "cluster_down" if cause.as_deref() == Some("restore_unconfirmed") => BACKUPS,
             "archive_failing" if catalog.audit.awaited_archive.is_some() => {
+                if catalog.is_restore_unconfirmed() {
+                    return false;
+                }
                 finding.message = "the audit log continues once the restore is finished".into();
-                if catalog.is_restore_unconfirmed() { BACKUPS } else { "run dnc backup take-over" }
+                "run dnc backup take-over"
             }
             "archive_failing" if cause.as_deref() != Some("archive_behind") => {
                 finding.message = "the audit log cannot be written to the backup location".into();

@@ -136,7 +136,8 @@ fn a_state_list_need_not_cover_area_codes_outside_the_ftc_subscription() {
         set_areas(&mut state, &["305"]);
         catalog.registries.insert(state.id, state);
         let findings = list(&inputs(&catalog, &backup), &Principal::admin("tests")).findings;
-        findings.into_iter().find(|finding| finding.subject == "fl").map(|finding| finding.message)
+        let is_about_list = |finding: &v1::Finding| finding.subject == "fl" && finding.code.starts_with("list_");
+        findings.into_iter().find(is_about_list).map(|finding| finding.message)
     };
     assert_eq!(incomplete_areas(&["305"]), None);
     let message = incomplete_areas(&["305", "407"]).expect("a finding");
@@ -171,8 +172,8 @@ fn an_expired_area_code_does_not_hide_the_next_one_to_expire() {
         .map(|finding| finding.message.as_str())
         .collect();
     let expected = [
-        "the list in registry federal expired 2 days ago: numbers in 312 are UNKNOWN",
-        "the list in registry federal expires at the end of today (UTC): numbers in 213 will be UNKNOWN",
+        "calls to numbers in 312 are blocked, because the National DNC list expired 2 days ago",
+        "calls to numbers in 213 will be blocked when the National DNC list expires at the end of today (UTC)",
     ];
     assert_eq!(messages, expected);
 }
