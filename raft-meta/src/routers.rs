@@ -60,7 +60,7 @@ impl RouterTracker {
         let address = effective_address(&router.address, peer.map(|peer| peer.ip()));
         let mut entries = self.entries.lock();
         let is_full = entries.len() >= MAX_ROUTERS;
-        entries.retain(|_, entry| !entry.is_expired() && !(is_full && entry.is_gone_for(ROUTER_TTL)));
+        entries.retain(|_, entry| !(entry.is_expired() || (is_full && entry.is_gone_for(ROUTER_TTL))));
         if address.len() > MAX_ADDRESS_LEN || entries.len() >= MAX_ROUTERS && !entries.contains_key(&address) {
             return None;
         }

@@ -57,7 +57,7 @@ def test_a_public_name_gets_its_certificate_and_dialers_keep_theirs(server, cloc
     start()
     own = server.api("GET", "/dnc/certificate")["ca"]
     assert server.api("POST", "/dnc/webhooks", {"name": "sms", "provider": "bandwidth", "secret": "a:made-up-password"})
-    assert (server.api("GET", "/dnc/webhooks")["webhooks"][0]["state"], webhook_severities()) == ("waiting", ["warning"])
+    assert (server.api("GET", "/dnc/webhooks")["webhooks"][0]["waiting"], webhook_severities()) == (True, ["warning"])
     assert "public_name_in_use" in set_name("dnc.example.com").text
     urlopen(f"http://127.0.0.1:{dns_management}/add-a", json.dumps({"host": "away.example.com", "addresses": ["127.0.0.2"]}).encode())
     assert "did not reach this server on port 443" in set_name("away.example.com").text

@@ -68,7 +68,7 @@ class Incidents:
         server.processes.kill("server")
         server.start()
         self._expect("Calls are blocked, because the server has not been able to read its backup location", repair)
-        assert "suppress" in server.processes.run("audit", "history", STRANGERS[1]).stdout
+        assert "agent-1" in server.processes.run("audit", "history", STRANGERS[1]).stdout
 
     def _opt_out(self, number: str) -> Response:
         with closing(self._server.connect()) as connection:

@@ -335,8 +335,8 @@ fn print_table(webhooks: &[Webhook]) -> Result<()> {
         let url = if webhook.path.is_empty() { &webhook.url } else { &webhook.path };
         let [delivered, backlog, parked] = [webhook.delivered, webhook.backlog, webhook.parked]
             .map(|count| if webhook.path.is_empty() { thousands(count) } else { String::new() });
-        [&webhook.name, &webhook.kind, url, &webhook.state, &delivered, &backlog, &parked, &webhook.problem]
-            .map(String::from)
+        let state = if webhook.waiting { &"waiting".to_owned() } else { &webhook.state };
+        [&webhook.name, &webhook.kind, url, state, &delivered, &backlog, &parked, &webhook.problem].map(String::from)
     };
     output::table(
         &["NAME", "KIND", "URL", "STATE", "DELIVERED", "BACKLOG", "PARKED", "PROBLEM"],

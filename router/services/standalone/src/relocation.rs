@@ -114,7 +114,10 @@ impl ServerDir {
             let attempt = || async {
                 match self.copy_while_serving(&target, cluster).await {
                     Ok(()) => ControlFlow::Break(()),
-                    Err(error) => ControlFlow::Continue(self.report_move_failure(&error).await),
+                    Err(error) => {
+                        self.report_move_failure(&error).await;
+                        ControlFlow::Continue(())
+                    }
                 }
             };
             let work = async {

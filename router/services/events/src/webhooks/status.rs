@@ -53,12 +53,8 @@ impl WebhookStatuses {
             [activity.last_message, activity.last_rejection].map(Option::unwrap_or_default);
         v1::Webhook {
             kind: inbound.provider.as_str().into(),
-            state: match (message_ms, self.is_inbound_incomplete) {
-                (1.., _) => "active",
-                (0, true) => "unknown",
-                (0, false) => "waiting",
-            }
-            .into(),
+            state: if message_ms == 0 && self.is_inbound_incomplete { "unknown" } else { "active" }.into(),
+            waiting: message_ms == 0 && !self.is_inbound_incomplete,
             url: inbound.url.clone(),
             scope: inbound.scope.clone(),
             forward_url: inbound.options.forward_url.clone(),

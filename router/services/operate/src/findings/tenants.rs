@@ -158,7 +158,7 @@ fn expiring_keys(keys: Vec<&KeyRecord>, now_ms: u64) -> Vec<Finding> {
 /// A connection that has never worked must not look healthy. A provider may take days to send its first message.
 fn waiting_webhook(inputs: &FindingInputs<'_>, webhook: &v1::Webhook, created_ms: u64) -> Option<Finding> {
     // A rejected request has its own finding.
-    let name = Some(&webhook.name).filter(|_| webhook.state == "waiting" && webhook.last_refusal_at.is_empty())?;
+    let name = Some(&webhook.name).filter(|_| webhook.waiting && webhook.last_refusal_at.is_empty())?;
     let is_unreachable = inputs.setup.is_untrusted && webhook.generic.is_none();
     let (cause, fix) = match is_unreachable {
         true => (
@@ -167,8 +167,15 @@ fn waiting_webhook(inputs: &FindingInputs<'_>, webhook: &v1::Webhook, created_ms
         ),
         false => ("", "send it a test opt-out, and check its URL at the sender"),
     };
-    let severity = if is_unreachable || created_ms.abs_diff(inputs.now_ms) > FIRST_MESSAGE_MS { Warning } else { Info };
-    let message = format!("opt-outs may not be arriving, because webhook {name} has not received a message yet{cause}");
+    // A backup does not have the time of a webhook's last message.
+    let restored = inputs.catalog.restored.as_ref().and_then(|restored| restored.details.as_ref());
+    let (since_ms, since) = match restored.map(|details| details.complete_through_ms).filter(|ms| *ms > created_ms) {
+        Some(restored_ms) => (restored_ms, "since the restore"),
+        None => (created_ms, "yet"),
+    };
+    let severity = if is_unreachable || since_ms.abs_diff(inputs.now_ms) > FIRST_MESSAGE_MS { Warning } else { Info };
+    let message =
+        format!("opt-outs may not be arriving, because webhook {name} has not received a message {since}{cause}");
     // Reference: An inbound webhook has not received its first message; send it a test, and check that the sender trusts
     // the server's certificate.
     Some(Finding::new(severity, reason!("inbound_waiting", webhook = name), message, fix))
