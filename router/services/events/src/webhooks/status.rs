@@ -53,7 +53,7 @@ impl WebhookStatuses {
             [activity.last_message, activity.last_rejection].map(Option::unwrap_or_default);
         v1::Webhook {
             kind: inbound.provider.as_str().into(),
-            state: if message_ms == 0 && self.is_inbound_incomplete { "unknown" } else { "active" }.into(),
+            state: "active".into(),
             waiting: message_ms == 0 && !self.is_inbound_incomplete,
             url: inbound.url.clone(),
             scope: inbound.scope.clone(),
