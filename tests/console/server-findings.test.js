@@ -82,7 +82,8 @@ test('an admin gets through a lost backup disk, a warning and a demand letter in
   const server = await Server.launch(t, { folder: first.folder, awaited: /ready: data/ });
   const verdict = async () => (await server.api('GET', '/dnc/check/2015550123')).verdict;
 
-  await visit(tab, server.url, {}, async () => {
+  // The Overview cannot count violations without the archive.
+  await visit(tab, server.url, { failing: /409/ }, async () => {
     await tab.evaluate((key) => sessionStorage.setItem('session', JSON.stringify({ key })), server.adminKey);
     await tab.reload();
     await go(tab, 'Overview');

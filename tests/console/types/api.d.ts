@@ -783,6 +783,7 @@ declare namespace Api {
     state: string;
     url?: string;
     vicidial?: VicidialSettings | null;
+    waiting?: boolean;
   }
   interface DeliveryAttempt {
     at: string;
