@@ -217,6 +217,7 @@ class Office:
         authorization = f"Basic {base64.b64encode(TEXT_SECRET.encode()).decode()}"
         self.server.api("POST", "/dnc/inbound/default/texts", [{"type": "message-received", "message": message}], authorization)
         self._record_request(person, "text")
+        wait_for("the webhook shows the message", lambda: not any(it.get("waiting") for it in self.server.api("GET", "/dnc/webhooks")["webhooks"]))
 
     def import_call_log(self) -> None:
         """dnc must honor the requests in a log from when it has read them."""

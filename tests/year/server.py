@@ -98,8 +98,14 @@ class Server:
         self.wait_until_idle()
         self._clock.skip(moment - self._clock.now())
         self.wait_until_idle()
-        self._clock.skip(BACKUP_RETRY_DELAY)
-        wait_for("the backup has caught up", lambda: self.is_backed_up_to(moment))
+
+        # An idle server writes to a bucket only every 30 seconds.
+        def has_caught_up() -> bool:
+            self._clock.skip(BACKUP_RETRY_DELAY)
+            self.wait_until_idle()
+            return self.is_backed_up_to(moment)
+
+        wait_for("the backup has caught up", has_caught_up)
 
     def is_backed_up_to(self, moment: datetime) -> bool:
         recovery_point = self.api("GET", "/cluster/backups/status").get("recovery_point")
