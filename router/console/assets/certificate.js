@@ -1,4 +1,4 @@
-// Tells whoever copies the server's address that its clients must trust the server's own CA.
+// Shows, beside the server's address, that clients must trust the server's own CA.
 
 import { call } from './api.js';
 import { save } from './files.js';
