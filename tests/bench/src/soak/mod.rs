@@ -77,6 +77,9 @@ pub async fn run(args: &SoakArgs) -> Result<()> {
     cluster.use_catalog_key().await?;
     let load = Load::new(cluster.router_endpoints())?;
     load.import(0).await?;
+    // In production, nearly every process has opened a store that already held data.
+    cluster.terminate_all(PROCESS_TIMEOUT).await?;
+    cluster.start_all().await?;
     report::print(&report::describe_run());
     report::log(format_args!(
         "the cluster is in {}, the samples in {}",
