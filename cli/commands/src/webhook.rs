@@ -335,7 +335,11 @@ fn print_table(webhooks: &[Webhook]) -> Result<()> {
         let url = if webhook.path.is_empty() { &webhook.url } else { &webhook.path };
         let [delivered, backlog, parked] = [webhook.delivered, webhook.backlog, webhook.parked]
             .map(|count| if webhook.path.is_empty() { thousands(count) } else { String::new() });
-        let state = if webhook.waiting { &"waiting".to_owned() } else { &webhook.state };
+        let state = &match webhook.waiting {
+            Some(true) => "waiting".to_owned(),
+            None if !webhook.path.is_empty() => "unknown".to_owned(),
+            _ => webhook.state.clone(),
+        };
         [&webhook.name, &webhook.kind, url, state, &delivered, &backlog, &parked, &webhook.problem].map(String::from)
     };
     output::table(

@@ -20,8 +20,14 @@ const STATES = {
 };
 
 /** @param {Api.Webhook} it */
+const stateBadge = (it) => {
+  const isUnread = it.path && it.waiting === undefined;
+  return badge(...STATES[isUnread ? 'unknown' : it.waiting ? 'waiting' : it.state]);
+};
+
+/** @param {Api.Webhook} it */
 const stateOf = (it) => [
-  badge(...STATES[it.waiting ? 'waiting' : it.state]),
+  stateBadge(it),
   hint(it.problem && sentence(it.problem)),
   hint(it.parked && `${count(it.parked)} rejected`),
   hint(it.missed_events_at && 'It has missed opt-outs. Send them all again under Log.'),
@@ -102,7 +108,7 @@ export default function webhooks(page) {
       {
         Name: (it) => [html`<b>${it.name}</b>`, hint(it.url || it.path)],
         Provider: (it) => sentence(it.kind).slice(0, -1),
-        Status: (it) => badge(...STATES[it.waiting ? 'waiting' : it.state]),
+        Status: (it) => stateBadge(it),
         'Last message': (it) => [
           it.last_message_at ? time(it.last_message_at) : 'None yet',
           it.last_refusal_at && hint(['Last rejected ', time(it.last_refusal_at), `: ${it.last_refusal}`]),

@@ -54,7 +54,7 @@ impl WebhookStatuses {
         v1::Webhook {
             kind: inbound.provider.as_str().into(),
             state: "active".into(),
-            waiting: message_ms == 0 && !self.is_inbound_incomplete,
+            waiting: (message_ms > 0 || !self.is_inbound_incomplete).then_some(message_ms == 0),
             url: inbound.url.clone(),
             scope: inbound.scope.clone(),
             forward_url: inbound.options.forward_url.clone(),

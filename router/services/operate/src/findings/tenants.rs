@@ -158,7 +158,7 @@ fn expiring_keys(keys: Vec<&KeyRecord>, now_ms: u64) -> Vec<Finding> {
 /// A connection that has never worked must not look healthy. A provider may take days to send its first message.
 fn waiting_webhook(inputs: &FindingInputs<'_>, webhook: &v1::Webhook, created_ms: u64) -> Option<Finding> {
     // A rejected request has its own finding.
-    let name = Some(&webhook.name).filter(|_| webhook.waiting && webhook.last_refusal_at.is_empty())?;
+    let name = Some(&webhook.name).filter(|_| webhook.waiting() && webhook.last_refusal_at.is_empty())?;
     let is_unreachable = inputs.setup.is_untrusted && webhook.generic.is_none();
     let (cause, fix) = match is_unreachable {
         true => (
