@@ -45,9 +45,8 @@ impl Backups {
     pub(super) fn set_log_problem(&self, problem: Option<&Error>) {
         let problem = problem.map(Error::to_string);
         let previous = std::mem::replace(&mut self.status.lock().log_problem, problem.clone());
-        // The outage is over. A scheduled backup that failed in it may not be retried for minutes.
         if previous.is_some() && problem.is_none() {
-            self.status.lock().backup_problem = None;
+            self.location_returned.notify_one();
         }
         if let Some(error) = problem.filter(|_| previous.is_none()) {
             tracing::warn!(why = error, "failed to write the change log to the backup location; retrying");

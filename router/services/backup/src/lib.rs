@@ -94,6 +94,8 @@ pub struct Backups {
     checks_finished: watch::Sender<Option<Instant>>,
     /// Requests that the guard look for marks now.
     needs_fence_update: Arc<Notify>,
+    /// Ends the schedule's retry delay, which can be minutes, when an outage of the location is over.
+    location_returned: Arc<Notify>,
     /// When the guard's last finished look started.
     fence_updates: watch::Sender<Option<Instant>>,
     stop: CancellationToken,
@@ -122,6 +124,7 @@ impl Backups {
             needs_check: Arc::default(),
             checks_finished: watch::Sender::default(),
             needs_fence_update: Arc::default(),
+            location_returned: Arc::default(),
             fence_updates: watch::Sender::default(),
             stop,
         }

@@ -137,8 +137,10 @@ impl Backups {
 
     /// Waits for `retry_delay`, and then for `pause_ms` and a random delay, unless a backup is needed sooner.
     async fn wait_for_turn(&self, retry_delay: Duration, pause_ms: u64) {
-        sleep(retry_delay).await;
-        let stagger = Duration::from_millis(pause_ms + rand::random_range(0..STAGGER_MS));
+        let has_returned =
+            !retry_delay.is_zero() && timeout(retry_delay, self.location_returned.notified()).await.is_ok();
+        let max_stagger_ms = if has_returned { URGENT_STAGGER_MS } else { STAGGER_MS };
+        let stagger = Duration::from_millis(pause_ms + rand::random_range(0..max_stagger_ms));
         if timeout(stagger, self.needs_backup.notified()).await.is_ok() {
             sleep(Duration::from_millis(rand::random_range(0..URGENT_STAGGER_MS))).await;
         }

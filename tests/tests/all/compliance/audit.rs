@@ -182,6 +182,7 @@ async fn full_crash_keeps_strict_check_and_opt_out_records_and_reports_gap() -> 
     ensure!(verified.await?.contains("is intact"));
     let finding = crate::backups::continuous_backup::wait_for_finding(&cluster, "audit_records_missing").await?;
     ensure!(finding["params"]["from"].as_str() < finding["params"]["to"].as_str(), "{finding}");
+    ensure!(finding["severity"] == "info", "a gap of seconds is no warning: {finding}");
 
     // A closed log cannot record checks, so a tenant with strict recording gets UNKNOWN instead of CLEAR.
     for router in &mut cluster.routers {
