@@ -89,11 +89,11 @@ impl StandaloneApi {
             dir.update(clear).await.map_err(disk_error)?;
         }
         for old in dir.peers().predecessors() {
-            let mut state = dir.state();
-            let handled = state.handled_changes.remove(&format!("{:032x}", old.cluster)).unwrap_or_default();
+            let (mut state, id) = (dir.state(), format!("{:032x}", old.cluster));
+            let handled = state.handled_changes.remove(&id).unwrap_or_default();
             let (positions, restored) = (old.positions(), old.restored_positions(cluster));
             let is_new = |index: usize| positions[index] > handled[index].max(restored[index]);
-            if (0..positions.len()).any(is_new) {
+            if (0..positions.len()).any(is_new) || (old.is_uncounted && !state.uncounted_servers.contains(&id)) {
                 // A notice that is still open must keep naming the earlier changes.
                 let is_open = !state.missing_changes.is_empty();
                 let is_missing = |index: usize| is_new(index) || (is_open && positions[index] > restored[index]);
@@ -146,6 +146,7 @@ impl StandaloneApi {
                 true => format!("changes of opt-outs or exemptions ({count}) that it cannot write to {}", old.location),
                 false => format!("changes of opt-outs or exemptions ({count}), whose backups are in {}", old.location),
             }),
+            old.is_uncounted.then(|| "stored opt-outs that it cannot read, which may be newer than the backup".into()),
             lacks_settings.then(|| format!("changes of lists, rules or settings (most recently: {settings})")),
             lacks_keys.then(|| {
                 "activity of people or API keys that cannot be read from here, which may include revocations".into()
@@ -171,6 +172,7 @@ impl StandaloneApi {
         }
         let command = format!("dnc backup restore file:///DIRECTORY/backups --latest --cluster {id}");
         let remember = move |state: &mut ServerState| {
+            state.uncounted_servers.extend(old.is_uncounted.then(|| id.clone()));
             let handled = state.handled_changes.entry(id).or_default();
             *handled = std::array::from_fn(|index| handled[index].max(old.positions()[index]));
             if let Some(notice) = notice {

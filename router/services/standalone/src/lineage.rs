@@ -35,6 +35,8 @@ const INTERVAL: Duration = Duration::from_secs(3);
 const START_DELAY: Duration = Duration::from_secs(5);
 /// How long a replaced server may take to write its last changes to its location, before it reports them as stranded.
 const HANDOVER_LIMIT: Duration = Duration::from_secs(10);
+/// How long it may take to count them. Its shards may be starting.
+const COUNT_LIMIT: Duration = Duration::from_secs(60);
 const MAX_MESSAGE_BYTES: usize = 64 << 10;
 const MAX_KEPT_MESSAGES: usize = 16;
 
@@ -55,6 +57,22 @@ pub struct Lineage {
     /// Whether it cannot write to its location. The positions above then include what is not written there.
     #[serde(default)]
     pub is_stranded: bool,
+    /// Whether it cannot count its changes, so that any number of them may be missing from its location.
+    #[serde(default)]
+    pub is_uncounted: bool,
+}
+
+/// What a replaced server has not written to its location.
+#[derive(Clone, Copy)]
+enum Backlog {
+    /// `changes` is its count of all changes, written or not.
+    Counted {
+        since: Instant,
+        changes: u64,
+    },
+    Uncounted {
+        since: Instant,
+    },
 }
 
 /// A server's ID and those of the servers that it replaces.
@@ -167,8 +185,7 @@ pub struct Peers {
     successor: parking_lot::Mutex<Option<u128>>,
     /// The servers that this one replaces, as they last described themselves.
     predecessors: parking_lot::Mutex<BTreeMap<u128, Lineage>>,
-    /// Since when this replaced server has changes that its location lacks, and its count of all changes.
-    backlog: parking_lot::Mutex<Option<(Instant, u64)>>,
+    backlog: parking_lot::Mutex<Option<Backlog>>,
     /// The latest messages under another key. An old server sends them here if its URL is repointed before the restore.
     unopened: parking_lot::Mutex<VecDeque<(Instant, SealedLineage)>>,
 }
@@ -230,26 +247,38 @@ impl ServerDir {
 impl StandaloneApi {
     fn lineage(&self, dir: &ServerDir, cluster: &SharedCluster) -> Option<Lineage> {
         let (status, revision) = (self.backups.status(), cluster.snapshot().catalog.keys.revision);
-        let stranded = dir.peers().backlog.lock().filter(|(since, _)| since.elapsed() > HANDOVER_LIMIT);
+        let (stranded, is_uncounted) = match *dir.peers().backlog.lock() {
+            Some(Backlog::Counted { since, changes }) if since.elapsed() > HANDOVER_LIMIT => (Some(changes), false),
+            Some(Backlog::Uncounted { since }) => (None, since.elapsed() > COUNT_LIMIT),
+            _ => (None, false),
+        };
         Some(Lineage {
             location: dir.access().url,
             changed_settings: crate::late_changes::changed_settings(&cluster.snapshot().catalog),
-            logged_changes: stranded.map_or(status.logged_changes, |(_, changes)| changes),
+            logged_changes: stranded.unwrap_or(status.logged_changes),
             keys_revision: if revision <= status.logged_revision || stranded.is_some() { revision } else { 0 },
             is_stranded: stranded.is_some(),
+            is_uncounted,
             ..Lineage::of(cluster)?
         })
     }
 
     async fn measure_backlog(&self, dir: &ServerDir, cluster: &SharedCluster) {
-        if dir.successor().is_some()
-            && let Ok(changes) = dnc_backup::count_changes(cluster).await
-        {
-            let (status, revision) = (self.backups.status(), cluster.snapshot().catalog.keys.revision);
-            let is_behind = changes > status.logged_changes || revision > status.logged_revision;
-            let mut backlog = dir.peers().backlog.lock();
-            *backlog = is_behind.then(|| (backlog.map_or_else(Instant::now, |(since, _)| since), changes));
+        if dir.successor().is_none() {
+            return;
         }
+        let changes =
+            tokio::time::timeout(INTERVAL, dnc_backup::count_changes(cluster)).await.ok().and_then(|it| it.ok());
+        let (status, revision) = (self.backups.status(), cluster.snapshot().catalog.keys.revision);
+        let is_behind = |changes| changes > status.logged_changes || revision > status.logged_revision;
+        let mut backlog = dir.peers().backlog.lock();
+        *backlog = match (changes, *backlog) {
+            (Some(changes), _) if !is_behind(changes) => None,
+            (Some(changes), Some(Backlog::Counted { since, .. })) => Some(Backlog::Counted { since, changes }),
+            (Some(changes), _) => Some(Backlog::Counted { since: Instant::now(), changes }),
+            (None, None) => Some(Backlog::Uncounted { since: Instant::now() }),
+            (None, known) => known,
+        };
     }
 
     /// Never returns.
