@@ -63,7 +63,7 @@ pub struct Lineage {
 }
 
 /// What a replaced server has not written to its location.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 enum Backlog {
     /// `changes` is its count of all changes, written or not.
     Counted {
@@ -81,6 +81,17 @@ enum Backlog {
 struct SealedLineage {
     /// Encrypted with the backup key.
     sealed: String,
+}
+
+impl Backlog {
+    /// Keeps the start of a backlog that continues. A failed count does not erase an earlier one.
+    fn after(self, previous: Option<Self>) -> Self {
+        match (self, previous) {
+            (Self::Counted { changes, .. }, Some(Self::Counted { since, .. })) => Self::Counted { since, changes },
+            (Self::Uncounted { .. }, Some(previous)) => previous,
+            _ => self,
+        }
+    }
 }
 
 impl Lineage {
@@ -270,15 +281,14 @@ impl StandaloneApi {
         let changes =
             tokio::time::timeout(INTERVAL, dnc_backup::count_changes(cluster)).await.ok().and_then(|it| it.ok());
         let (status, revision) = (self.backups.status(), cluster.snapshot().catalog.keys.revision);
-        let is_behind = |changes| changes > status.logged_changes || revision > status.logged_revision;
-        let mut backlog = dir.peers().backlog.lock();
-        *backlog = match (changes, *backlog) {
-            (Some(changes), _) if !is_behind(changes) => None,
-            (Some(changes), Some(Backlog::Counted { since, .. })) => Some(Backlog::Counted { since, changes }),
-            (Some(changes), _) => Some(Backlog::Counted { since: Instant::now(), changes }),
-            (None, None) => Some(Backlog::Uncounted { since: Instant::now() }),
-            (None, known) => known,
+        let now = Instant::now();
+        let measured = match changes {
+            Some(changes) if changes <= status.logged_changes && revision <= status.logged_revision => None,
+            Some(changes) => Some(Backlog::Counted { since: now, changes }),
+            None => Some(Backlog::Uncounted { since: now }),
         };
+        let mut backlog = dir.peers().backlog.lock();
+        *backlog = measured.map(|measured| measured.after(*backlog));
     }
 
     /// Never returns.
@@ -309,5 +319,22 @@ impl StandaloneApi {
                 tokio::time::sleep(INTERVAL)
             );
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Backlog::{Counted, Uncounted};
+    use super::*;
+
+    #[test]
+    fn a_backlog_keeps_its_start_through_failed_counts() {
+        let first = Instant::now();
+        let later = first + INTERVAL;
+        let (counted, uncounted) = (Counted { since: first, changes: 1 }, Uncounted { since: first });
+        assert_eq!(Uncounted { since: later }.after(Some(uncounted)), uncounted);
+        assert_eq!(Uncounted { since: later }.after(Some(counted)), counted);
+        assert_eq!(Counted { since: later, changes: 2 }.after(Some(counted)), Counted { since: first, changes: 2 });
+        assert_eq!(Counted { since: later, changes: 2 }.after(Some(uncounted)), Counted { since: later, changes: 2 });
     }
 }
