@@ -90,8 +90,8 @@ def morning(office, day):
     office.server.finish_background_work()
     office.publish_federal_lists(day)
     if day.day == 1 and day.month % 3 == 1:
-        # From noon UTC, dnc rightly warns about last quarter's lists.
-        office.server.skip_to(at(day, time(5)))
+        # From noon UTC, dnc rightly warns about last quarter's lists. The FTC's download is due at 5 here.
+        office.server.skip_to(at(day, time(4)))
         office.import_state_lists()
     office.server.skip_to(at(day, time(6)))
     if not office.server.processes.is_started("server"):
