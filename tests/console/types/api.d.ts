@@ -783,7 +783,7 @@ declare namespace Api {
     state: string;
     url?: string;
     vicidial?: VicidialSettings | null;
-    waiting?: boolean;
+    waiting?: boolean | null;
   }
   interface DeliveryAttempt {
     at: string;
