@@ -4,6 +4,7 @@ import json
 import re
 import socket
 import ssl
+from base64 import b64encode
 import subprocess
 from contextlib import closing
 from datetime import timedelta
@@ -68,6 +69,11 @@ def test_a_public_name_gets_its_certificate_and_dialers_keep_theirs(server, cloc
     server.processes.stop("server")
     start()
     assert serial_number(server.port, "sms.example.com", root) == first
+
+    text = {"type": "message-received", "message": {"id": "1", "from": "+12015550122", "text": "STOP"}}
+    server.api("POST", "/dnc/inbound/default/sms", [text], "Basic " + b64encode(b"a:made-up-password").decode())
+    wait_for("the webhook is active", lambda: not webhook_severities())
+    assert set_name("").status == 200 and webhook_severities() == ["warning"]
 
     assert set_name("dnc.example.com", switch_existing=True).status == 200
     switched = serial_number(server.port, "dnc.example.com", root)

@@ -14,11 +14,13 @@ export const auditWarnings = (log) => [
   log?.open === false
     ? note(
         'warn',
-        'The audit log is off, so checks and calls are not recorded. Ask the person who runs dnc to set up the audit archive.',
+        log.problem
+          ? 'The audit log is not open yet, so checks and calls are not recorded. An admin can see why on the Overview.'
+          : 'The audit log is off, so checks and calls are not recorded. Ask the person who runs dnc to set up the audit archive.',
       )
     : '',
   log?.open && log.policy.recording === 'off' ? note('warn', 'Checks are not being recorded for this tenant.') : '',
-  log?.problem ? note('warn', sentence(log.problem)) : '',
+  log?.open && log.problem ? note('warn', sentence(log.problem)) : '',
 ];
 
 /** @param {Page} page @param {ReturnType<typeof auditStatus>} log */

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use dnc_api::{Call, Error, Result};
 use dnc_clock::now_ms;
@@ -22,9 +22,11 @@ use crate::OperateApi;
 const MAX_ACKNOWLEDGMENTS: usize = 200;
 const MAX_REASON_BYTES: usize = 256;
 /// How often each router notes which acknowledged warnings it still sees.
-const SWEEP_INTERVAL: Duration = Duration::from_secs(300);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 /// An acknowledgment ends once no router has seen its warning for this long, so that a recurrence is reported.
-const MAX_UNSEEN_MS: u64 = 900_000;
+const MAX_UNSEEN_MS: u64 = 150_000;
+/// How long after its start a router may still lack some warnings.
+const WARM_UP: Duration = Duration::from_secs(300);
 /// The parameters that change with the time alone.
 const DRIFTING_PARAMS: [&str; 3] = ["days_left", "seconds", "now"];
 /// The parameters that give the size of a problem. It is worse once it has grown by 10%.
@@ -148,6 +150,7 @@ impl OperateApi {
 
     /// Ends the acknowledgments of warnings that are gone. Never returns.
     pub(crate) async fn sweep_acknowledgments(&self, cluster: &SharedCluster) {
+        let started = Instant::now();
         let round = || async {
             if cluster.snapshot().catalog.level < LEVEL_7
                 || shared_values::read::<Stored>(cluster, SharedValueName::Acknowledgments)
@@ -157,7 +160,7 @@ impl OperateApi {
                 return;
             }
             let findings = self.own_findings(cluster).await;
-            let is_complete = crate::alerts::is_complete(&findings);
+            let is_complete = crate::alerts::is_complete(&findings) && started.elapsed() > WARM_UP;
             let edit = |stored: &mut Stored| {
                 for (id, acknowledgment) in stored.iter_mut() {
                     if !is_complete || findings.findings.iter().any(|finding| finding.id == *id) {

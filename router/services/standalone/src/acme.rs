@@ -37,7 +37,9 @@ impl HttpClient for Http {
         request: Request<BodyWrapper<Bytes>>,
     ) -> BoxFuture<'static, Result<BytesResponse, instant_acme::Error>> {
         let client = self.0.clone();
-        let failure = |error| instant_acme::Error::Other(dnc_remote::http_cause(error).into());
+        let failure = |error| {
+            instant_acme::Error::Other(format!("cannot reach the CA: {}", dnc_remote::http_cause(error)).into())
+        };
         Box::pin(async move {
             let (head, body) = request.into_parts();
             let Ok(body) = BodyExt::collect(body).await;

@@ -55,6 +55,8 @@ pub struct ServerState {
     pub(crate) handled_changes: std::collections::BTreeMap<String, [u64; 3]>,
     /// The IDs of the replaced servers that have stopped calls here because they could not count their changes.
     pub(crate) uncounted_servers: std::collections::BTreeSet<String>,
+    /// When an admin last removed the public name, or 0.
+    pub(crate) public_name_removed_ms: u64,
     /// This server's URL, followed by its earlier ones and those of the servers that it replaces.
     pub(crate) urls: Vec<String>,
 }

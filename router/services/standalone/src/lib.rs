@@ -15,8 +15,10 @@ mod setup;
 mod setup_link;
 mod storage;
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use dnc_api::grpc::Methods;
 use dnc_api::rest::Routes;
@@ -25,10 +27,14 @@ use dnc_core::base::failure::FailureKind;
 use dnc_diagnostic::reason;
 use dnc_proto::v1;
 use dnc_remote::SyncOptions;
+use dnc_retry::{RetryPolicy, retry_until_done};
 
 pub use self::directory::{Runtime, STATE_FILE, ServerDir, ServerState, write_file};
 pub use self::public_name::RenewalFailure;
 pub use self::recovery::RecoveryFile;
+
+/// How long a change of the bucket's key waits for the backups to resume.
+const RECOVERY_WAIT: Duration = Duration::from_secs(10);
 
 dnc_proto::handlers!(standalone, StandaloneApi);
 
@@ -140,6 +146,14 @@ impl StandaloneApi {
         call.require_admin()?;
         dir.set_key(storage::parse_key(&request.access_key_id, &request.secret_access_key)?).await?;
         record(call, "bucket_key_changed");
+        // The console reads the status next, which should no longer blame the key.
+        let has_recovered = || async {
+            let status = self.backups.status();
+            let is_failing = status.log_problem.or(status.backup_problem).is_some();
+            if is_failing { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        };
+        let recovery = retry_until_done(RetryPolicy::fixed(RECOVERY_WAIT / 50), has_recovered);
+        let _ = tokio::time::timeout(RECOVERY_WAIT, recovery).await;
         Ok(dir.storage().await)
     }
 

@@ -12,7 +12,7 @@ use dnc_tls::{Certificate, NamedCertificate};
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
 
-use crate::{ServerDir, acme, disk_error, write_file};
+use crate::{ServerDir, ServerState, acme, disk_error, write_file};
 
 const CERTIFICATE_FILE: &str = "public.pem";
 const ACCOUNT_FILE: &str = "acme-account.json";
@@ -85,6 +85,10 @@ impl ServerDir {
         self.state().public_name.is_some()
     }
 
+    pub fn public_name_removed_ms(&self) -> u64 {
+        self.state().public_name_removed_ms
+    }
+
     pub(crate) async fn certificate(&self) -> v1::ServerCertificate {
         let ca = tokio::fs::read_to_string(self.path().join("ca.crt")).await;
         let expiry_ms = self.runtime().tls.named_certificate().as_ref().map(expiry_ms);
@@ -125,7 +129,13 @@ impl ServerDir {
             Some(public) => self.order_certificate(public).await.map_err(not_issued)?,
         }
         self.observations().renewal.problem.lock().clear();
-        self.update(|state| state.public_name = public).await.map_err(disk_error)
+        let store = |state: &mut ServerState| {
+            if public.is_none() && state.public_name.is_some() {
+                state.public_name_removed_ms = dnc_clock::now_ms();
+            }
+            state.public_name = public;
+        };
+        self.update(store).await.map_err(disk_error)
     }
 
     fn is_used_by_clients(&self, name: &str) -> bool {

@@ -65,8 +65,15 @@ export function readiness({ groups, lists, findings, settings, policies, isSetUp
   if (findings.some((it) => is(it, 'restore_unconfirmed')))
     return no(paragraph('All numbers are blocked, because a restore is not confirmed.'));
   // The verdicts assume that the nodes respond.
-  if (findings.some((it) => it.code === 'cluster_down'))
+  if (findings.some((it) => it.code === 'cluster_down' && !is(it, 'writes_refused')))
     return no(paragraph('Part of the service is down, so numbers cannot be verified.'));
+  if (findings.some((it) => is(it, 'writes_refused')))
+    return status(
+      'bad',
+      'alert',
+      'Opt-outs are being refused',
+      paragraph('Your dialers may still be calling, even people who have just asked you to stop.'),
+    );
   if (findings.some((it) => ['certificate_rejected', 'certificate_expired'].includes(it.code)))
     return status('warn', 'alert', 'Your dialers may be unable to connect', paragraph('A certificate is not valid.'));
   if (!groups.length) return no(paragraph('Your National DNC list is not loaded, so no number can be verified.'));

@@ -102,7 +102,7 @@ pub async fn send(
     match problems.len() {
         0 => Ok(None),
         count if count == results.len() => Err(problems.join("; ")),
-        _ => Ok(Some(format!("some recipients get no email: {:.400}", problems.join("; ")))),
+        _ => Ok(Some(format!("some recipients get no alerts by email: {:.400}", problems.join("; ")))),
     }
 }
 

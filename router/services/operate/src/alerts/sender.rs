@@ -27,19 +27,20 @@ struct Sender {
 }
 
 impl Alerts {
-    /// Why alerts are not being delivered.
+    /// Says which alerts are not being delivered, and why.
     pub(crate) async fn problems(&self, cluster: &SharedCluster) -> Vec<String> {
         let catalog = &cluster.snapshot().catalog;
+        let undelivered = |problem: String| format!("alerts are not being delivered: {problem}");
         match self.settings(catalog) {
-            Err(error) => vec![error.to_string()],
+            Err(error) => vec![undelivered(error.to_string())],
             Ok(settings) if Channel::enabled(&settings).is_empty() || catalog.may_be_duplicate() => Vec::new(),
             Ok(_) => match shared_values::read::<AlertState>(cluster, SharedValueName::Alerts).await {
                 Ok((_, state)) => state
                     .channels
                     .into_values()
-                    .filter_map(|channel| channel.problem.or(channel.partial_failure))
+                    .filter_map(|channel| channel.problem.map(undelivered).or(channel.partial_failure))
                     .collect(),
-                Err(_) => vec!["their status cannot be read".into()],
+                Err(_) => vec!["alerts may not be delivered: their status cannot be read".into()],
             },
         }
     }
@@ -99,6 +100,9 @@ impl Sender {
                     None => own.notified = notified,
                     Some(problem) => tracing::warn!(problem, "failed to send an alert"),
                 }
+            } else {
+                // An acknowledged warning is forgotten without a message, so that it is new when it gets worse.
+                own.notified = notified;
             }
             is_healthy &= own.problem.is_none();
         }

@@ -97,6 +97,7 @@ impl OperateApi {
                 is_key_rejected,
                 started_ms: server.map(|dir| dir.runtime().started_ms),
                 is_untrusted: server.is_some_and(|dir| dir.presents_own_certificate() && !dir.has_public_name()),
+                public_name_removed_ms: server.map_or(0, |dir| dir.public_name_removed_ms()),
                 renewal_failure: server.and_then(|dir| dir.renewal_failure()),
                 is_link_open: server.is_some_and(|dir| dir.state().is_link_open(dnc_clock::now_ms())),
                 alert_problems,

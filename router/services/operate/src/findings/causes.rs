@@ -16,7 +16,8 @@ const LOCATION: [&str; 9] = [
     "audit_gaps_unknown",
 ];
 /// What a disk that cannot be written leads to, besides a backup that falls behind.
-const DISK: [&str; 10] = [
+const DISK: [&str; 11] = [
+    "alerts_failing",
     "node_read_only",
     "node_unreachable",
     "voter_read_only",
@@ -49,4 +50,28 @@ pub fn keep_only_causes(findings: &mut Vec<Finding>) {
     let rank = |finding: &Finding| Some((finding.severity, LOCATION.iter().position(|code| *code == finding.cause())?));
     let best = findings.iter().filter_map(rank).min();
     findings.retain(|finding| rank(finding).is_none_or(|rank| Some(rank) == best));
+    let position = |codes: &[&str]| findings.iter().position(|finding| codes.contains(&&*finding.cause()));
+    if let Some((failure, low)) = position(&["backup_lag", "backup_failing"]).zip(position(&["backup_disk_low"])) {
+        findings[failure].message.push_str(". The backup disk is full, or almost full");
+        findings.remove(low);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use dnc_diagnostic::reason;
+
+    use super::super::Severity::Warning;
+    use super::*;
+
+    #[test]
+    fn a_full_disk_gives_one_finding() {
+        let refused = reason!("cluster_down", cause = "writes_refused");
+        for reasons in [[reason!("backup_lag"), reason!("backup_disk_low")], [refused, reason!("alerts_failing")]] {
+            let expected = reasons[0].code.clone();
+            let mut findings = Vec::from(reasons.map(|reason| Finding::new(Warning, reason, "", "")));
+            keep_only_causes(&mut findings);
+            assert_eq!(Vec::from_iter(findings.into_iter().map(|finding| finding.reason.code)), [expected]);
+        }
+    }
 }

@@ -27,8 +27,8 @@ pub fn all(inputs: &FindingInputs<'_>) -> Vec<Finding> {
         // A disk that is full has its own finding.
         let left = (usable > 0 && is_low(usable, total)).then(|| less_than(usable))?;
         let message = match storage {
-            Some(_) => format!("opt-outs will be refused when the disk is full, and less than {left} is left"),
-            None => format!("node {node} will become read-only when its disk is full, and less than {left} is left"),
+            Some(_) => format!("opt-outs will be refused when the disk is full, and less than {left} is usable"),
+            None => format!("node {node} will become read-only when its disk is full, and less than {left} is usable"),
         };
         // Reference: A node's disk is almost full; free up space, or enlarge it.
         Some(Finding::new(Warning, reason!("disk_low", node, left), message, "free up disk space, or enlarge the disk"))

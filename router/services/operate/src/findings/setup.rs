@@ -43,6 +43,8 @@ pub struct Setup {
     pub started_ms: Option<u64>,
     /// Whether it has only a certificate of its own CA.
     pub is_untrusted: bool,
+    /// When it last stopped using a public certificate, or 0.
+    pub public_name_removed_ms: u64,
     pub renewal_failure: Option<RenewalFailure>,
     /// Whether the setup link of `dnc server` still works.
     pub is_link_open: bool,
@@ -105,15 +107,8 @@ impl Setup {
 
     pub(super) fn findings(&self) -> Vec<Finding> {
         const ALERTS: &str = "in the console, open Backups and alerts, and then Alerts";
-        let failing = |problem| {
-            Finding::new(
-                Warning,
-                // Reference: Alerts are not being delivered; check their destination.
-                reason!("alerts_failing"),
-                format!("alerts are not being delivered: {problem}"),
-                ALERTS,
-            )
-        };
+        // Reference: Alerts are not being delivered; check their destination.
+        let failing = |problem: &String| Finding::new(Warning, reason!("alerts_failing"), problem, ALERTS);
         let mut findings = Vec::from_iter(self.alert_problems.iter().map(failing));
         findings.extend(self.reload_problem.iter().map(|problem| {
             let problem = if self.storage.is_some() { in_server_terms(problem) } else { problem.clone() };
@@ -175,7 +170,7 @@ impl Setup {
                 // Reference: The current recovery file has not been downloaded, and backups cannot be restored without
                 // it.
                 reason!("backup_recovery_file_unsaved"),
-                "backups cannot be restored, because the current recovery file has not been downloaded",
+                "a restore could fail, because the current recovery file has not been downloaded",
                 BACKUPS,
             ),
             (

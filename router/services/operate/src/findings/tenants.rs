@@ -157,9 +157,12 @@ fn expiring_keys(keys: Vec<&KeyRecord>, now_ms: u64) -> Vec<Finding> {
 
 /// A connection that has never worked must not look healthy. A provider may take days to send its first message.
 fn waiting_webhook(inputs: &FindingInputs<'_>, webhook: &v1::Webhook, created_ms: u64) -> Option<Finding> {
-    // A rejected request has its own finding.
-    let name = Some(&webhook.name).filter(|_| webhook.waiting() && webhook.last_refusal_at.is_empty())?;
     let is_unreachable = inputs.setup.is_untrusted && webhook.generic.is_none();
+    let is_before_removal = |at: jiff::Timestamp| at.as_millisecond() <= inputs.setup.public_name_removed_ms as i64;
+    let is_cut_off = is_unreachable && webhook.last_message_at.parse().is_ok_and(is_before_removal);
+    // A rejected request has its own finding.
+    let name =
+        Some(&webhook.name).filter(|_| is_cut_off || (webhook.waiting() && webhook.last_refusal_at.is_empty()))?;
     let (cause, fix) = match is_unreachable {
         true => (
             ", and SMS providers reject the server's own certificate",
@@ -170,6 +173,7 @@ fn waiting_webhook(inputs: &FindingInputs<'_>, webhook: &v1::Webhook, created_ms
     // A backup does not have the time of a webhook's last message.
     let restored = inputs.catalog.restored.as_ref().and_then(|restored| restored.details.as_ref());
     let (since_ms, since) = match restored.map(|details| details.complete_through_ms).filter(|ms| *ms > created_ms) {
+        _ if is_cut_off => (inputs.setup.public_name_removed_ms, "since the public certificate was removed"),
         Some(restored_ms) => (restored_ms, "since the restore"),
         None => (created_ms, "yet"),
     };
