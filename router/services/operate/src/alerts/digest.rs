@@ -18,6 +18,8 @@ const MAX_LINES: usize = 30;
 const MAX_SUBJECT_CHARS: usize = 90;
 /// How long a failure that often ends by itself must last before it is sent.
 const BRIEF_FAILURE_MS: u64 = 60_000;
+/// It must also be seen in this many rounds, because a paused machine or a clock step makes two rounds seem far apart.
+const BRIEF_FAILURE_ROUNDS: u32 = 4;
 /// The findings of such failures. None of them refuses opt-outs or withholds CLEAR.
 const OFTEN_BRIEF: [&str; 11] = [
     "backup_lag",
@@ -46,8 +48,8 @@ pub struct Issue {
 #[derive(Clone, Default)]
 pub struct Issues {
     by_topic: BTreeMap<String, Issue>,
-    /// When each topic appeared.
-    since_ms: BTreeMap<String, u64>,
+    /// When each topic appeared, and in how many rounds since.
+    seen: BTreeMap<String, (u64, u32)>,
     /// The topics that are not sent yet, unless they were sent before.
     unconfirmed: BTreeSet<String>,
     /// The topics that are neither sent nor resolved.
@@ -102,10 +104,14 @@ impl Issues {
             let Entry::Vacant(entry) = issues.by_topic.entry(topic.clone()) else { continue };
             let (is_critical, is_outage) = (finding.severity == "critical", finding.code == "cluster_down");
             entry.insert(Issue { is_critical, is_outage, text: describe(finding) });
-            let since_ms = previous.since_ms.get(&topic).copied();
-            let wait_ms = if OFTEN_BRIEF.contains(&finding.code.as_str()) { BRIEF_FAILURE_MS } else { 0 };
-            issues.unconfirmed.extend(since_ms.is_none_or(|ms| now_ms.abs_diff(ms) < wait_ms).then(|| topic.clone()));
-            issues.since_ms.insert(topic, since_ms.unwrap_or(now_ms));
+            let (since_ms, rounds) = previous.seen.get(&topic).copied().unwrap_or((now_ms, 0));
+            let rounds = rounds.saturating_add(1);
+            let is_confirmed = match OFTEN_BRIEF.contains(&finding.code.as_str()) {
+                true => rounds >= BRIEF_FAILURE_ROUNDS && now_ms.abs_diff(since_ms) >= BRIEF_FAILURE_MS,
+                false => rounds > 1,
+            };
+            issues.unconfirmed.extend((!is_confirmed).then(|| topic.clone()));
+            issues.seen.insert(topic, (since_ms, rounds));
         }
         issues
     }
@@ -285,6 +291,14 @@ mod tests {
         assert!(labels(rounds(critical(reason!("backup_lag")))).is_empty());
         let refused = critical(reason!("cluster_down", cause = "writes_refused"));
         assert_eq!(labels(rounds(refused)), ["New", "Resolved", "Nothing"]);
+    }
+
+    #[test]
+    fn a_pause_between_two_rounds_is_no_lasting_failure() {
+        let lag = || vec![critical(reason!("backup_lag"))];
+        let before = issues(lag(), &Issues::default(), 0);
+        let after = issues(lag(), &before, HOUR_MS);
+        assert!(Notified::default().advance(&before, &after, &[], HOUR_MS).is_none());
     }
 
     #[test]
