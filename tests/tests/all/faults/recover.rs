@@ -234,8 +234,10 @@ async fn recovery_survives_crashes_between_steps() -> Result<()> {
     suppress(&router, after).await?;
     cluster.add_node().await?;
     cluster.add_node().await?;
-    until(READY_TIMEOUT, "replicas to be rebuilt", || async {
-        Ok(client.cluster_status().await?.plan.is_some_and(|plan| plan.done > 0).then_some(()))
+    // A plan of so few moves can finish between two polls.
+    until(READY_TIMEOUT, "the rebuild of replicas to start", || async {
+        let status = client.cluster_status().await?;
+        Ok((status.plan.is_some() || status.shards_under_replicated == 0).then_some(()))
     })
     .await?;
     let leader = cluster.meta_leader().await.context("no meta leader")?;
