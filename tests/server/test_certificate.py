@@ -4,8 +4,8 @@ import json
 import re
 import socket
 import ssl
-from base64 import b64encode
 import subprocess
+from base64 import b64encode
 from contextlib import closing
 from datetime import timedelta
 from http.client import HTTPSConnection
