@@ -46,6 +46,8 @@ impl Backups {
         let problem = problem.map(Error::to_string);
         let previous = std::mem::replace(&mut self.status.lock().log_problem, problem.clone());
         if previous.is_some() && problem.is_none() {
+            // The outage is over. If the scheduled backup has a fault of its own, its retry reports that again.
+            self.status.lock().backup_problem = None;
             self.location_returned.notify_one();
         }
         if let Some(error) = problem.filter(|_| previous.is_none()) {
