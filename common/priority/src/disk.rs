@@ -4,12 +4,23 @@
 use std::fs::File;
 use std::io;
 use std::ops::Deref;
+use std::sync::LazyLock;
+use std::sync::mpsc::{SyncSender, sync_channel};
 use std::time::Instant;
 
 /// A disk writes or discards this much in a few milliseconds.
 const STEP_BYTES: u64 = 1 << 20;
 /// The pause after freeing a step, as a multiple of the step's time.
 const PAUSE_FACTOR: u32 = 3;
+/// The most files that wait to be freed. Any more are freed at once, so that they cannot fill the disk.
+const MAX_WAITING_FILES: usize = 2;
+
+static FREE_QUEUE: LazyLock<SyncSender<File>> = LazyLock::new(|| {
+    let (sender, files) = sync_channel(MAX_WAITING_FILES);
+    let free_all = move || files.into_iter().for_each(|file| drop(free(&file)));
+    let _ = std::thread::Builder::new().name("free-file".into()).spawn(free_all);
+    sender
+});
 
 /// Whether a file must be synced, now that `appended` bytes have made it `length` bytes long.
 pub fn is_sync_due(length: u64, appended: usize) -> bool {
@@ -39,7 +50,7 @@ impl Drop for ScratchFile {
     fn drop(&mut self) {
         // After any error, closing the file frees the rest at once.
         if let Some(file) = self.0.take().filter(|file| file.metadata().is_ok_and(|it| it.len() > STEP_BYTES)) {
-            let _ = std::thread::Builder::new().name("free-file".into()).spawn(move || free(&file));
+            let _ = FREE_QUEUE.try_send(file);
         }
     }
 }
@@ -64,5 +75,17 @@ mod tests {
             assert_eq!(syncs as u64, 5_000 * chunk / STEP_BYTES);
         }
         assert!(is_sync_due(7 * STEP_BYTES / 2, 3 << 20) && !is_sync_due(STEP_BYTES, 0));
+    }
+
+    #[test]
+    fn a_dropped_scratch_file_is_truncated_in_the_background() {
+        let file = tempfile::tempfile().expect("a file");
+        file.set_len(5 * STEP_BYTES / 2).expect("space");
+        let (observer, started) = (file.try_clone().expect("a handle"), Instant::now());
+        drop(ScratchFile::from(file));
+        while observer.metadata().expect("metadata").len() > 0 {
+            assert!(started.elapsed().as_secs() < 60, "the file was not truncated");
+            std::thread::yield_now();
+        }
     }
 }

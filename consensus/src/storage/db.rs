@@ -183,10 +183,15 @@ impl Db {
         self.raw.get_cf(self.family(family), key).map_err(|source| self.read_error(source))
     }
 
-    /// Returns whether each key exists, in the order of `keys`.
-    pub(crate) fn contains_keys(&self, family: Family, keys: &[Vec<u8>]) -> Result<Vec<bool>, StoreError> {
+    /// Returns what `f` makes of each key's value, in the order of `keys`.
+    pub(crate) fn get_many<T>(
+        &self,
+        family: Family,
+        keys: &[Vec<u8>],
+        f: impl Fn(Option<&[u8]>) -> T,
+    ) -> Result<Vec<T>, StoreError> {
         let results = self.raw.batched_multi_get_cf(self.family(family), keys, /* sorted_input */ false);
-        results.into_iter().map(|result| Ok(result.map_err(|source| self.read_error(source))?.is_some())).collect()
+        results.into_iter().map(|result| Ok(f(result.map_err(|source| self.read_error(source))?.as_deref()))).collect()
     }
 
     /// Writes a batch. It is readable immediately, but not yet synced.

@@ -76,10 +76,19 @@ impl Keyspace {
         self.inner.db.get(Family::Data, &self.full_key(key))
     }
 
-    /// Returns whether each key exists, in the order of `keys`. Much cheaper than individual lookups.
+    /// Returns what `f` makes of each key's value, in the order of `keys`. Much cheaper than individual lookups.
+    pub fn get_many<T>(
+        &self,
+        keys: impl IntoIterator<Item: AsRef<[u8]>>,
+        f: impl Fn(Option<&[u8]>) -> T,
+    ) -> Result<Vec<T>, StoreError> {
+        let full: Vec<_> = keys.into_iter().map(|key| self.full_key(key.as_ref())).collect();
+        self.inner.db.get_many(Family::Data, &full, f)
+    }
+
+    /// Returns whether each key exists, in the order of `keys`.
     pub fn contains_keys(&self, keys: &[Vec<u8>]) -> Result<Vec<bool>, StoreError> {
-        let full: Vec<_> = keys.iter().map(|key| self.full_key(key)).collect();
-        self.inner.db.contains_keys(Family::Data, &full)
+        self.get_many(keys, |value| value.is_some())
     }
 
     /// Calls `f` with each key that starts with `prefix` and its value, in key order, until `f` breaks. Concurrent

@@ -1,7 +1,6 @@
 //! Applies requests about call attempts, and deletes expired ones. Attempts are only in the store; memory has a Bloom
 //! filter of their numbers. `dnc_planted` injects a bug in chaos test builds only.
 
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
@@ -25,13 +24,22 @@ const GRACE_MS: u64 = 3_600_000;
 const EXPIRY_STEP_MS: u64 = 60_000;
 
 type LogKey = (TenantId, PhoneNumber);
+type AttemptLogs = BTreeMap<LogKey, AttemptLog>;
 
 impl Shard {
     pub(super) fn apply_attempts(&self, requests: &[AttemptRequest], tx: &mut ApplyTransaction<'_>) -> ApplyResult {
-        let (reply, logs) = self.plan_attempts(requests, tx.state())?;
+        let stored = self.read_attempt_logs(requests, tx.state())?;
+        let (mut logs, mut replies) = (stored.clone(), Vec::with_capacity(requests.len()));
+        for request in requests {
+            let log = log_for(&mut logs, request);
+            if dnc_planted::is_bug_enabled(Bug::ReservationsRace) {
+                log.clone_from(&stored[&(request.tenant, request.number)]);
+            }
+            replies.push(log.apply(request));
+        }
         let (swept_ms, mut by_expiry) = (keys::parse_due_ms(&sweep_cursor(tx.state())?)?, BTreeMap::<_, Vec<_>>::new());
         let mut numbers = Vec::with_capacity(logs.len());
-        for ((tenant, number), [_, log]) in logs.into_iter().filter(|(_, [before, after])| before != after) {
+        for ((tenant, number), log) in logs.into_iter().filter(|(key, log)| stored[key] != *log) {
             numbers.push(number);
             tx.put(&keys::log(tenant, number), &codec::encode(&log));
             let due_ms = log.expires_ms().saturating_add(GRACE_MS + EXPIRY_STEP_MS) / EXPIRY_STEP_MS * EXPIRY_STEP_MS;
@@ -43,33 +51,29 @@ impl Shard {
         let loaded = self.loaded_state()?;
         loaded.attempt_filter.insert_around(&numbers, || tx.commit())?;
         loaded.grow_filters(self.id.0);
-        Ok(reply)
+        Ok(ShardReply::Attempts(replies))
     }
 
-    /// Also returns each log before and after the requests.
-    pub(super) fn plan_attempts(
-        &self,
-        requests: &[AttemptRequest],
-        state: &Keyspace,
-    ) -> Result<(ShardReply, BTreeMap<LogKey, [AttemptLog; 2]>), ApplyError> {
-        check_batch_size(requests.len())?;
-        let (mut logs, mut replies) = (BTreeMap::new(), Vec::with_capacity(requests.len()));
-        for request in requests {
-            self.require_owned(request.number)?;
-            let [before, log] = match logs.entry((request.tenant, request.number)) {
-                Entry::Occupied(entry) => entry.into_mut(),
-                Entry::Vacant(entry) => {
-                    let log: AttemptLog = read_or_default(state, &keys::log(request.tenant, request.number))?;
-                    entry.insert([log.clone(), log])
-                }
-            };
-            if dnc_planted::is_bug_enabled(Bug::ReservationsRace) {
-                log.clone_from(before);
-            }
-            replies.push(log.apply(request));
-        }
-        Ok((ShardReply::Attempts(replies), logs))
+    /// Returns the replies to the requests, and stores nothing.
+    pub(super) fn preview_attempts(&self, requests: &[AttemptRequest]) -> ApplyResult {
+        let mut logs = self.read_attempt_logs(requests, &self.loaded_state()?.state)?;
+        Ok(ShardReply::Attempts(requests.iter().map(|request| log_for(&mut logs, request).apply(request)).collect()))
     }
+
+    fn read_attempt_logs(&self, requests: &[AttemptRequest], state: &Keyspace) -> Result<AttemptLogs, ApplyError> {
+        check_batch_size(requests.len())?;
+        requests.iter().try_for_each(|request| self.require_owned(request.number))?;
+        let stored = requests.iter().map(|request| keys::log(request.tenant, request.number));
+        let logs = state.get_many(stored, |bytes| bytes.map(codec::decode).transpose()).map_err(ShardError::from)?;
+        let with_key = |(request, log): (&AttemptRequest, Result<Option<_>, _>)| {
+            Ok(((request.tenant, request.number), log.map_err(ShardError::from)?.unwrap_or_default()))
+        };
+        requests.iter().zip(logs).map(with_key).collect()
+    }
+}
+
+fn log_for<'a>(logs: &'a mut AttemptLogs, request: &AttemptRequest) -> &'a mut AttemptLog {
+    logs.get_mut(&(request.tenant, request.number)).expect("the log of every request was read")
 }
 
 fn sweep_cursor(state: &Keyspace) -> Result<Vec<u8>, ShardError> {

@@ -52,7 +52,7 @@ impl Shard {
                 Ok(self.plan_grants(grants.clone(), !restore_withdrawn, rules)?.0)
             }
             ShardCommand::Refuse(refusals) => Ok(self.plan_refusals(refusals)?.0),
-            ShardCommand::Attempts(requests) => Ok(self.plan_attempts(requests, &self.loaded_state()?.state)?.0),
+            ShardCommand::Attempts(requests) => self.preview_attempts(requests),
             ShardCommand::RecordAnswers(batch) => Ok(self.plan_answers(batch, rules)?.0),
             ShardCommand::Undo(undo) => Ok(self.plan_undo(undo, rules)?.0),
             _ => Err(ShardRejection::InvalidDetails.into()),
