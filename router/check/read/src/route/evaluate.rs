@@ -4,8 +4,7 @@
 //! For a given tenant, day and view (the active lists, tenants and rules at one catalog revision), a number's class
 //! depends only on its area code, the lists that contain it, and the terms of its opt-out or exemption. It is computed once
 //! and kept in an [`EvaluationCache`] until the view or the day changes, so a bulk check costs one table lookup per
-//! number. A number with several entries or a matching rule is evaluated individually, and so is one whose entry came
-//! from a quorum read.
+//! number. A number with several entries or a matching rule is evaluated individually.
 
 mod cache;
 mod entries;
@@ -14,7 +13,6 @@ use std::hash::BuildHasher;
 use std::sync::Arc;
 
 use dnc_core::base::bits::{CHUNK_LEN, ones};
-use dnc_core::base::ids::TenantId;
 use dnc_core::number::PhoneNumber;
 use dnc_core::verdict::hits::EntryHit;
 use dnc_core::verdict::{CallScope, CheckTime, Evaluation, Matches, OwnValues, evaluate};
@@ -161,15 +159,15 @@ impl EvaluationsBuilder {
             let is_unconfirmed = !view.unconfirmed_shards.is_empty()
                 && read.numbers_from(0).next().is_some_and(|(number, _)| view.is_shard_unconfirmed(number));
             // For most shards, this one test covers all numbers.
-            let all_cacheable =
-                shard_matches.per_number.is_empty() && unkeyed.is_empty() && view.rules.is_empty() && !is_unconfirmed;
+            let all_cacheable = unkeyed.is_empty() && view.rules.is_empty() && !is_unconfirmed;
             let is_uncacheable = |offset, position: usize| {
                 is_unconfirmed
-                    || shard_matches.per_number.get(&offset).is_some_and(|matches| has_entry_of(tenant, matches))
                     || unkeyed.iter().any(|bitmap| bitmap.get(offset))
                     || has_rule.get(position) == Some(&true)
             };
-            let all_plain = entry_reader.start_shard(shard_matches.entries) == 0 && all_cacheable;
+            let all_plain = entry_reader.start_shard(shard_matches.entries) == 0
+                && shard_matches.per_number.is_empty()
+                && all_cacheable;
             for first in (0..read.size()).step_by(CHUNK_LEN) {
                 let lists = list_masks(&keyed, first);
                 // Look up all cache indices first, in a short loop that the CPU can pipeline. The list mask selects the
@@ -188,7 +186,10 @@ impl EvaluationsBuilder {
                         continue;
                     }
                     let hits = entry_reader.take_hits(offset);
-                    let found = entry_reader.classify(hits, number.area(), list_mask);
+                    let found = match shard_matches.per_number.get(&offset) {
+                        Some(matches) => entry_reader.classify_matches(matches, number.area(), list_mask),
+                        None => entry_reader.classify_hits(hits, number.area(), list_mask),
+                    };
                     let key = match with_end_if_needed(found, classes, &entries) {
                         _ if !all_cacheable && is_uncacheable(offset, position) => MissKey::Uncacheable,
                         NumberEntries::Unusual => MissKey::Uncacheable,
@@ -261,11 +262,6 @@ fn with_end_if_needed(found: NumberEntries, classes: Option<&EntryClasses>, entr
     let Some(&(index, _)) = classes.and_then(|classes| classes.get(&key)) else { return found };
     let is_needed = !entries.evaluations[index as usize].evaluation().is_unaffected_by_end(end_ms);
     NumberEntries::One(EntryKey { expires_ms: is_needed.then_some(end_ms), ..key }, id)
-}
-
-/// The entries of other tenants have no effect on an evaluation.
-fn has_entry_of(tenant: TenantId, Matches { lists: _, opt_outs, exemptions }: &Matches) -> bool {
-    opt_outs.iter().any(|entry| entry.tenant == tenant) || exemptions.iter().any(|entry| entry.tenant == tenant)
 }
 
 /// Returns a mask of the lists that contain each of the [`CHUNK_LEN`] numbers from offset `first`. A list's bit is its

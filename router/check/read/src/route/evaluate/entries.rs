@@ -1,12 +1,13 @@
-//! Reduces a number's opt-outs and exemptions in a plain response to the key of its class.
+//! Reduces a number's opt-outs and exemptions to the key of its class.
 
 use std::sync::Arc;
 
 use dnc_core::base::ids::RequestId;
 use dnc_core::number::area::Area;
-use dnc_core::optouts::exemption::Basis;
+use dnc_core::optouts::exemption::{Basis, Exemption};
 use dnc_core::verdict::hits::{EntryHit, EntryTerms};
-use dnc_core::verdict::{CallScope, CheckTime};
+use dnc_core::verdict::{CallScope, CheckTime, Matches, OptOutMatch};
+use jiff::civil::Date;
 
 use super::cache::{EntryKey, EvaluationCache, TermsId};
 use crate::route::node_response::{EntrySlice, EntryTables};
@@ -70,10 +71,21 @@ impl<'a, 'c> EntryReader<'a, 'c> {
     }
 
     #[inline]
-    pub fn classify(&self, hits: &[EntryHit], area: Area, list_mask: u64) -> NumberEntries {
+    pub fn classify_hits(&self, hits: &[EntryHit], area: Area, list_mask: u64) -> NumberEntries {
+        let with_relevance = |hit: &EntryHit| (self.responses[self.current].1[hit.terms as usize], *hit);
+        self.classify(hits.iter().map(with_relevance), area, list_mask)
+    }
+
+    /// For a number from a quorum read. A slow leader causes those, so they must not cost much more than other reads.
+    pub fn classify_matches(&self, matches: &Matches, area: Area, list_mask: u64) -> NumberEntries {
+        self.classify(split_entries(matches).map(|(terms, hit)| (self.relevance(&terms), hit)), area, list_mask)
+    }
+
+    #[inline]
+    fn classify(&self, hits: impl Iterator<Item = (Relevance, EntryHit)>, area: Area, list_mask: u64) -> NumberEntries {
         let mut entries = NumberEntries::None;
-        for &EntryHit { terms, id, since, expires_ms, .. } in hits {
-            match (self.responses[self.current].1[terms as usize], &entries) {
+        for (relevance, EntryHit { id, since, expires_ms, .. }) in hits {
+            match (relevance, &entries) {
                 (Relevance::None, _) => {}
                 // A class is cached for a whole day, within which only this can change.
                 (Relevance::Cached(_, Some(_)), _) if expires_ms.is_some_and(|end| end <= self.now.ms) => {}
@@ -110,4 +122,17 @@ impl<'a, 'c> EntryReader<'a, 'c> {
         };
         self.cache.terms_id(terms, applies).map_or(Relevance::Uncacheable, |id| Relevance::Cached(id, basis))
     }
+}
+
+/// The inverse of [`EntryTerms::add_to`]. The hits have no position and no index of their terms.
+pub(super) fn split_entries(matches: &Matches) -> impl Iterator<Item = (EntryTerms, EntryHit)> {
+    let Matches { lists: _, opt_outs, exemptions } = matches;
+    let hit = |id, since, expires_ms| EntryHit { position: 0, terms: 0, id, since, expires_ms };
+    let opt_outs = opt_outs.iter().map(move |entry| {
+        (EntryTerms::OptOut(OptOutMatch { id: RequestId(0), ..entry.clone() }), hit(entry.id, Date::ZERO, None))
+    });
+    opt_outs.chain(exemptions.iter().map(move |entry| {
+        let terms = Exemption { id: RequestId(0), since: Date::ZERO, expires_ms: None, ..entry.clone() };
+        (EntryTerms::Exemption(terms), hit(entry.id, entry.since, entry.expires_ms))
+    }))
 }

@@ -5,7 +5,7 @@ mod classes;
 use std::collections::BTreeMap;
 
 use dnc_core::base::bits::Bits;
-use dnc_core::base::ids::{RegistryId, RequestId, ShardId, VersionId};
+use dnc_core::base::ids::{RegistryId, RequestId, ShardId, TenantId, VersionId};
 use dnc_core::catalog::tenant::{DEFAULT_TENANT_ID, ListTerms, Subscriptions, Tenant};
 use dnc_core::catalog::view::{ActiveVersion, View, ViewRegistry};
 use dnc_core::codec;
@@ -156,44 +156,42 @@ impl<'a> ShardNumbers<'a> {
         ShardRead::new(ShardId(4), 0, hosts, &self.numbers, &self.positions)
     }
 
-    /// A shard read for which 2 of 3 replicas have returned these cases. On the wire, `standing` is the replica's Raft
-    /// status, `live_hits` are opt-outs, and `at` is a number's index.
     fn completed_read(&self) -> ShardRead<'_> {
-        let to_u32 = |index: usize| u32::try_from(index).expect("fits in u32");
-        let hits = || self.cases.iter().enumerate();
-        let response = wire::ShardAnswer {
-            shard: 4,
-            standing: Some(wire::Standing {
-                last: Some(wire::LogPosition { term: 1, index: 1 }),
-                membership_at: Some(wire::LogPosition { term: 1, index: 0 }),
-                membership: vec![wire::VoterSet { nodes: vec![1, 2, 3] }],
-                ..wire::Standing::default()
-            }),
-            has_view: true,
-            live_hits: hits()
-                .filter_map(|(index, case)| {
-                    Some(wire::LiveHit { at: to_u32(index), finding: codec::encode(&opt_out(case.opted_out?)) })
-                })
-                .collect(),
-            exempt_hits: hits()
-                .filter_map(|(index, case)| {
-                    Some(wire::ExemptHit { at: to_u32(index), exemption: codec::encode(&consent(case.exempt?)) })
-                })
-                .collect(),
-            ..wire::ShardAnswer::default()
-        };
-        let count = self.cases.len();
-        let listed = (0..LISTS.len()).map(|list| wire::Listed {
-            registry: LISTS[list].0,
-            numbers: Bits::from_fn(count, |index| self.cases[index].lists[list]).into_bytes(),
-        });
-        let lists = ListBitmaps::parse(listed.collect(), count).expect("a bit for each number");
-        let mut read = self.pending_read();
-        for node in [1, 2] {
-            read.add(node, response.clone(), lists.slice_from(0)).expect("a valid response");
-        }
-        read
+        quorum_read(&self.numbers, &self.positions, &Vec::from_iter(self.cases.iter().map(matches)))
     }
+}
+
+fn list_bitmaps(matches: &[Matches]) -> Vec<wire::Listed> {
+    let bitmap = |list: RegistryId| Bits::from_fn(matches.len(), |index| matches[index].lists.contains(&list));
+    LISTS.map(|list| wire::Listed { registry: list.0, numbers: bitmap(list).into_bytes() }).into()
+}
+
+/// A shard read for which 2 of 3 replicas have returned these matches. On the wire, `standing` is the replica's Raft
+/// status, `live_hits` are opt-outs, and `at` is a number's index.
+fn quorum_read<'a>(numbers: &'a [PhoneNumber], positions: &'a [u32], matches: &[Matches]) -> ShardRead<'a> {
+    let mut response = wire::ShardAnswer {
+        shard: 4,
+        standing: Some(wire::Standing {
+            last: Some(wire::LogPosition { term: 1, index: 1 }),
+            membership_at: Some(wire::LogPosition { term: 1, index: 0 }),
+            membership: vec![wire::VoterSet { nodes: vec![1, 2, 3] }],
+            ..wire::Standing::default()
+        }),
+        has_view: true,
+        ..wire::ShardAnswer::default()
+    };
+    for (at, Matches { opt_outs, exemptions, .. }) in (0..).zip(matches) {
+        response.live_hits.extend(opt_outs.iter().map(|entry| wire::LiveHit { at, finding: codec::encode(entry) }));
+        response
+            .exempt_hits
+            .extend(exemptions.iter().map(|entry| wire::ExemptHit { at, exemption: codec::encode(entry) }));
+    }
+    let lists = ListBitmaps::parse(list_bitmaps(matches), matches.len()).expect("a bit for each number");
+    let mut read = ShardRead::new(ShardId(4), 0, Hosts { assigned: &[1, 2, 3], incoming: None }, numbers, positions);
+    for node in [1, 2] {
+        read.add(node, response.clone(), lists.slice_from(0)).expect("a valid response");
+    }
+    read
 }
 
 proptest! {

@@ -75,31 +75,26 @@ fn any_cases() -> impl Strategy<Value = Vec<Case>> {
 }
 
 /// The response of one node that leads both shards.
-fn plain_response(cases: &[Case]) -> ParsedResponse {
-    let listed = LISTS.map(|list| wire::Listed {
-        registry: list.0,
-        numbers: Bits::from_fn(cases.len(), |index| cases[index].1.lists.contains(&list)).into_bytes(),
-    });
-    let mut response = wire::NodeCheckResponse { plain: vec![0b11], listed: listed.into(), ..Default::default() };
-    for (position, (_, matches)) in (0..).zip(cases) {
-        let opt_outs = matches.opt_outs.iter().map(|entry| {
-            (EntryTerms::OptOut(OptOutMatch { id: RequestId(0), ..entry.clone() }), entry.id, Date::ZERO, None)
-        });
-        let exemptions = matches.exemptions.iter().map(|entry| {
-            let terms = Exemption { id: RequestId(0), since: Date::ZERO, expires_ms: None, ..entry.clone() };
-            (EntryTerms::Exemption(terms), entry.id, entry.since, entry.expires_ms)
-        });
-        for (terms, id, since, expires_ms) in opt_outs.chain(exemptions) {
-            EntryHit { position, terms: response.terms.len() as u32, id, since, expires_ms }.write(&mut response.hits);
+fn plain_response(matches: &[Matches]) -> ParsedResponse {
+    let mut response =
+        wire::NodeCheckResponse { plain: vec![0b11], listed: list_bitmaps(matches), ..Default::default() };
+    for (position, matches) in (0..).zip(matches) {
+        for (terms, hit) in entries::split_entries(matches) {
+            EntryHit { position, terms: response.terms.len() as u32, ..hit }.write(&mut response.hits);
             response.terms.push(codec::encode(&terms));
         }
     }
-    ParsedResponse::parse(response, true, 2, cases.len()).expect("a valid response")
+    ParsedResponse::parse(response, true, 2, matches.len()).expect("a valid response")
+}
+
+fn evaluate_quorum(cases: &[Case], scope: &CallScope, cache: &EvaluationCache, now: CheckTime) -> Evaluations {
+    let ((numbers, matches), positions): ((Vec<_>, Vec<_>), Vec<_>) = cases.iter().cloned().zip(0..).unzip();
+    evaluate_all(cases.len(), scope, cache, &[quorum_read(&numbers, &positions, &matches)], now)
 }
 
 fn evaluate_plain(cases: &[Case], scope: &CallScope, cache: &EvaluationCache, now: CheckTime) -> Evaluations {
-    let (response, numbers) = (plain_response(cases), Vec::from_iter(cases.iter().map(|(number, _)| *number)));
-    let positions = Vec::from_iter(0..cases.len() as u32);
+    let ((numbers, matches), positions): ((Vec<_>, Vec<_>), Vec<_>) = cases.iter().cloned().zip(0..).unzip();
+    let response = plain_response(&matches);
     let reads = [0..cases.len() / 2, cases.len() / 2..cases.len()].map(|range| {
         let mut read =
             ShardRead::new(ShardId(4), 0, Hosts::default(), &numbers[range.clone()], &positions[range.clone()]);
@@ -117,14 +112,14 @@ proptest! {
     fn class_and_own_values_equal_the_evaluation(
         cases in any_cases(),
         mode in select(vec![PolicyMode::Off, PolicyMode::Report, PolicyMode::Enforce]),
-        calls in proptest::collection::vec((0..3usize, 0..3usize, 0..4u64), 4),
+        calls in proptest::collection::vec((0..3usize, 0..3usize, 0..4u64, any::<bool>()), 4),
     ) {
         let cache = EvaluationCache::new(view_with(mode), TODAY);
-        for (brand, campaign, ms) in calls {
+        for (brand, campaign, ms, has_lease) in calls {
             let [brand, campaign] = [brand, campaign].map(|index| ["north", "south"].get(index).map(|name| name.to_string()));
             let scope = CallScope { tenant: DEFAULT_TENANT_ID, brand, campaign };
             let now = CheckTime { today: TODAY, ms: MIDNIGHT_MS + ms };
-            let result = evaluate_plain(&cases, &scope, &cache, now);
+            let result = (if has_lease { evaluate_plain } else { evaluate_quorum })(&cases, &scope, &cache, now);
             for (position, (number, matches)) in cases.iter().enumerate() {
                 let expected = evaluate(*number, matches, cache.view(), &scope, now);
                 prop_assert_eq!(result.id(position), expected.sole_id());
@@ -170,4 +165,20 @@ fn consents_share_a_class_unless_they_end_before_the_lists() {
         assert_eq!((result.distinct().len(), first.valid_until_ms), (2, Some(MIDNIGHT_MS + DAY_MS)));
     }
     assert_eq!(cache.entries.read().entry_classes[&DEFAULT_TENANT_ID].len(), 2);
+}
+
+#[test]
+fn a_quorum_read_gets_the_cached_classes_of_a_lease_read() {
+    let number = PhoneNumber::from_u64(12_125_550_100).expect("a number");
+    let cases = [
+        (number, Matches { exemptions: vec![consent(DEFAULT_TENANT_ID)], ..Matches::default() }),
+        (number, Matches { opt_outs: vec![opt_out(DEFAULT_TENANT_ID)], ..Matches::default() }),
+    ];
+    let (cache, now) =
+        (EvaluationCache::new(view_with(PolicyMode::Enforce), TODAY), CheckTime { today: TODAY, ms: MIDNIGHT_MS });
+    let scope = CallScope::tenant(DEFAULT_TENANT_ID);
+    let [lease, quorum] = [evaluate_plain, evaluate_quorum].map(|evaluate| evaluate(&cases, &scope, &cache, now));
+    for position in 0..cases.len() {
+        assert!(Arc::ptr_eq(lease.get(position).expect("a class"), quorum.get(position).expect("a class")));
+    }
 }
