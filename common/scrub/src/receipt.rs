@@ -8,8 +8,8 @@ use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::LeadTable;
 use dnc_proto::v1::{self, PackedVerdict};
 use jiff::Timestamp;
+use ring::digest::{Context, SHA256};
 use serde::Serialize;
-use sha2::{Digest, Sha256};
 
 use crate::checker::BatchOutcomes;
 use crate::decision::{PhoneResult, RowDecision, ScrubOutcome, ScrubVerdict, is_blocked, warnings};
@@ -167,12 +167,13 @@ pub struct Tally {
 
 impl FileDigest {
     pub(crate) fn compute(name: &str, mut file: impl Read) -> io::Result<Self> {
-        let (mut hash, mut bytes, mut buffer) = (Sha256::new(), 0, vec![0; 256 << 10]);
+        // On a CPU without SHA instructions, this is the largest cost of a scrub, and `ring` is faster than `sha2`.
+        let (mut hash, mut bytes, mut buffer) = (Context::new(&SHA256), 0, vec![0; 256 << 10]);
         while let length @ 1.. = file.read(&mut buffer)? {
             hash.update(&buffer[..length]);
             bytes += length as u64;
         }
-        let sha256 = hash.finalize().iter().map(|byte| format!("{byte:02x}")).collect();
+        let sha256 = hash.finish().as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
         Ok(Self { name: name.into(), bytes, sha256 })
     }
 }
