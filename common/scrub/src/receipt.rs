@@ -167,7 +167,7 @@ pub struct Tally {
 
 impl FileDigest {
     pub(crate) fn compute(name: &str, mut file: impl Read) -> io::Result<Self> {
-        // On a CPU without SHA instructions, this is the largest cost of a scrub, and `ring` is faster than `sha2`.
+        // On a CPU without SHA instructions, this is a large share of a scrub, and `ring` is faster than `sha2`.
         let (mut hash, mut bytes, mut buffer) = (Context::new(&SHA256), 0, vec![0; 256 << 10]);
         while let length @ 1.. = file.read(&mut buffer)? {
             hash.update(&buffer[..length]);
