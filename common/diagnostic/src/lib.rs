@@ -2,7 +2,8 @@
 //!
 //! Programs branch on the code, never on the message. A message describes the problem and its fix, but mentions no flag
 //! or form field: each front end (the CLI or the REST API) adds that from its own [`AdviceTable`].
-//! An error declares its code with [`derive@Diagnose`] or the derive of `Failure`, and a note with [`reason!`].
+//! An error declares its code with [`derive@Diagnose`] or the derive of `Failure`. A note declares its code with
+//! [`reason!`], and its level with [`Reason::info`] or [`Reason::warning`].
 //!
 //! `docs/reference/reasons.md` lists every code, with one sentence for API users. That sentence is a comment that
 //! starts with `Reference:`, directly above the variant or statement that has the code. If several have the same code,
@@ -56,7 +57,16 @@ pub struct Diagnostic {
     /// The values that belong to this code, by name.
     #[prost(btree_map = "string, message", tag = "3")]
     pub params: BTreeMap<String, Param>,
+    /// For a note: `info` for a plain fact, or `warning` for a risk that needs a decision. Treat a note with no level or
+    /// another one as a warning.
+    #[prost(string, tag = "4")]
+    #[serde(skip_serializing_if = "String::is_empty")]
+    #[schema(required = false)]
+    pub level: String,
 }
+
+const INFO_LEVEL: &str = "info";
+const WARNING_LEVEL: &str = "warning";
 
 /// An error that has a code. Derive it, unless the code is itself data.
 pub trait Diagnose: fmt::Display {
@@ -81,12 +91,28 @@ impl Reason {
         self
     }
 
+    /// An error.
     pub fn message(self, message: impl Into<String>) -> Diagnostic {
-        Diagnostic { code: self.code, message: message.into(), params: self.params }
+        Diagnostic { code: self.code, message: message.into(), params: self.params, level: String::new() }
+    }
+
+    /// A note that states a fact, such as how a file was read. Ordinary work has only these.
+    pub fn info(self, message: impl Into<String>) -> Diagnostic {
+        Diagnostic { level: INFO_LEVEL.into(), ..self.message(message) }
+    }
+
+    /// A note about a risk that needs a decision.
+    pub fn warning(self, message: impl Into<String>) -> Diagnostic {
+        Diagnostic { level: WARNING_LEVEL.into(), ..self.message(message) }
     }
 }
 
 impl Diagnostic {
+    /// Whether a note needs attention. So does one from an older router, which has no level.
+    pub fn is_warning(&self) -> bool {
+        self.level != INFO_LEVEL
+    }
+
     /// The codes of this diagnostic's causes, followed by its own code, without duplicates.
     pub fn codes(&self) -> Vec<&str> {
         let causes =
