@@ -95,6 +95,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Node(flags) => roles::node::run(flags).await,
         Command::Router(flags) => roles::router::run(flags).await,
         Command::Check(args) => commands::check::run(args).await,
+        Command::Leads(args) => commands::leads::run(args).await,
         Command::Scrub(args) => commands::scrub::run(args).await,
         Command::Import(args) => commands::import::run(args).await,
         Command::Imports(args) => commands::imports::run(args).await,

@@ -19,10 +19,10 @@ use dnc_lists::import::Imports;
 use dnc_lists::registries::Registries;
 use dnc_lists::sync::Syncs;
 use dnc_operate::{AccountMailer, Alerts, ClusterAdmin, OperateApi};
+use dnc_optouts::OptOutsApi;
 use dnc_optouts::exempt::Exemptions;
 use dnc_optouts::rules::Rules;
 use dnc_optouts::suppress::Suppressions;
-use dnc_optouts::{ErasableFiles, OptOutsApi};
 use dnc_pipeline::jwt::TokenVerifier;
 use dnc_pipeline::{AuthSettings, Outputs, Pipeline};
 use dnc_scrub_service::{ResultStore, ScrubApi};
@@ -94,12 +94,13 @@ impl Services {
         let mailer = AccountMailer { alerts: alerts.clone(), cluster: cluster.clone(), url };
         let users = Users::new(cluster.clone(), secrets.clone(), Arc::new(mailer));
         let results = if options.is_drill { None } else { ResultStore::open(&options.scrub_results, &options.sync)? };
+        let scrubs = Arc::new(ScrubApi::new(&cluster, results, options.write_deadline()));
         let lists = Arc::new(ListsApi { registries: Registries::new(cluster.clone(), secrets), imports, syncs });
         let opt_outs = Arc::new(OptOutsApi {
             suppressions: suppressions.clone(),
             exemptions: exemptions.clone(),
             rules: Rules::new(cluster.clone()),
-            scrub_results: results.clone().map(|store| Arc::new(store) as Arc<dyn ErasableFiles>),
+            scrub_results: scrubs.erasable_files(),
         });
         let compliance =
             ComplianceService::new(cluster.clone(), audit.clone(), suppressions.clone(), &options.spool_dir);
@@ -118,7 +119,7 @@ impl Services {
                 exemptions: exemptions.clone(),
                 notes: Arc::new(compliance.clone()),
             }),
-            Arc::new(ScrubApi { results }),
+            scrubs,
             Arc::new(TenantsApi {
                 tenants: Tenants::new(cluster.clone()).in_server(options.server.is_some()),
                 keys: ApiKeys::new(cluster.clone()),

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 
-import { downloaded, drop, fill, press, rowOf, sees } from './support/browser.js';
+import { answer, downloaded, drop, fill, press, rowOf, sees } from './support/browser.js';
 import { suite } from './support/suite.js';
 
 const HEADER = 'name,phone,mobile\n';
@@ -21,39 +21,49 @@ const test = (name, work, options) => shared.test(name, '#/scrub', work, options
 const isScrub = (url) => url.pathname.endsWith('/dnc/scrub') && !url.searchParams.has('dry_run');
 const isScrubRequest = (request) => isScrub(new URL(request.url()));
 const column = (tab, name) => tab.getByRole('combobox', { name: `Column “${name}”` });
-const figure = (tab, name) => tab.locator('.tiles div', { hasText: name }).locator('dd').innerText();
+const headline = (tab) => tab.locator('.headline p').innerText();
+const unfold = (tab, summary) => tab.locator('details', { hasText: summary }).evaluate((it) => (it.open = true));
 
 async function choose(tab, text = LEADS, name = 'leads.csv') {
   await drop(tab, name, text);
-  await sees(tab, 'The scrub checks');
+  await tab.getByRole('button', { name: 'Scrub', exact: true }).waitFor();
+  await unfold(tab, 'Campaign and output options');
 }
 
 /** Scrubs, and returns the query that was sent. */
 async function scrub(tab) {
   const [request] = await Promise.all([tab.waitForRequest(isScrubRequest), press(tab, 'Scrub')]);
-  await sees(tab, 'The scrub is complete');
+  await sees(tab, 'Results of');
+  await unfold(tab, 'Details and other files');
   return new URL(request.url()).searchParams;
+}
+
+async function discard(tab, action = 'Change the options') {
+  await press(tab, action);
+  await answer(tab, 'Discard');
 }
 
 async function assertNoResults(tab) {
   assert.equal(await tab.getByRole('button', { name: /^Download/ }).count(), 0);
-  assert.doesNotMatch(await tab.innerText('main'), /Clean rows|is complete|Saved as/);
+  assert.doesNotMatch(await tab.innerText('main'), /clean rows? of|Saved as/);
 }
 
 test('a lead file is previewed, split into clean and blocked rows, and downloaded', async (tab) => {
   await choose(tab);
   await sees(tab, 'The scrub checks phone and mobile.');
-  await fill(tab, { Brand: 'acme', Campaign: 'spring' });
+  await fill(tab, { Campaign: 'spring' });
   assert.equal((await scrub(tab)).has('column'), false);
 
-  assert.deepEqual([await figure(tab, 'Clean rows'), await figure(tab, 'Blocked rows')], ['1', '2']);
-  await rowOf(tab, 'Blocked rows by reason', 'On the National DNC list', '1').waitFor();
+  assert.equal(await headline(tab), '1 clean row of 3');
+  for (const result of ['Clean', 'On the National DNC list', 'Asked not to be called'])
+    await rowOf(tab, 'Rows by result', result, '33.3%').waitFor();
+  await sees(tab, /the National DNC list of [\d-]+ becomes too old, which affects 1 of the clean rows/);
   await sees(tab, /Valid until \w+ \d+, \d{4}/);
   await sees(tab, 'Later opt-outs');
   assert.equal(await downloaded(tab, 'Download clean.csv'), HEADER + CLEAR);
   assert.match(await downloaded(tab, 'Download blocked.csv'), /^Bo,.*\nCy,/m);
-  const { brand, campaign, input } = JSON.parse(await downloaded(tab, 'Download receipt.json'));
-  assert.deepEqual([brand, campaign, input.name], ['acme', 'spring', 'leads.csv']);
+  const { campaign, input } = JSON.parse(await downloaded(tab, 'Download receipt.json'));
+  assert.deepEqual([campaign, input.name], ['spring', 'leads.csv']);
   assert.match(await downloaded(tab, 'Download receipt.html'), /^<!doctype html>/i);
   assert.match(await downloaded(tab, 'Download all as zip'), /^PK.*receipt\.json/s);
 });
@@ -64,6 +74,7 @@ test('blocked numbers can be blanked, or marked in verdict columns', async (tab)
   await scrub(tab);
   assert.equal(await downloaded(tab, 'Download clean.csv'), `${HEADER}${CLEAR}Bo,2015550152,\n`);
 
+  await press(tab, 'Change the options');
   await tab.getByLabel(MODE).selectOption('annotate');
   await scrub(tab);
   await sees(tab, 'includes the blocked rows');
@@ -77,6 +88,7 @@ test('selected columns are sent as 1-based positions, and do not carry over to t
   await sees(tab, 'The numbers in phone will not be checked');
   assert.equal((await scrub(tab)).get('column'), 'ignore=#2');
 
+  await discard(tab);
   await column(tab, 'mobile').selectOption('ignore');
   await sees(tab, 'Use the menu above the column');
   assert.equal(await tab.getByRole('button', { name: 'Scrub', exact: true }).count(), 0);
@@ -87,7 +99,7 @@ test('selected columns are sent as 1-based positions, and do not carry over to t
 test("the file's own do-not-call column is applied", async (tab) => {
   await choose(tab, 'phone,DNC\n2015550150,no\n2015550151,yes\n');
   await scrub(tab);
-  await rowOf(tab, 'Blocked rows by reason', 'Marked do-not-call in the file', '1').waitFor();
+  await rowOf(tab, 'Rows by result', 'Marked do-not-call in the file', '1').waitFor();
   assert.equal(await downloaded(tab, 'Download clean.csv'), 'phone,DNC\n2015550150,no\n');
 });
 
@@ -101,18 +113,17 @@ test('an opt-in column is applied when asked', async (tab) => {
 
 test('a default country needs a new preview, and applies to the scrub', async (tab) => {
   await choose(tab, 'name,phone\nAl,2015550150\n');
+  await unfold(tab, 'Reading options');
   await fill(tab, { 'Default country code': '+44' });
   await tab.keyboard.press('Enter');
   assert.equal((await scrub(tab)).get('default_country'), '44');
-  assert.equal(await figure(tab, 'Clean rows'), '0');
+  assert.equal(await headline(tab), '0 clean rows of 1');
 });
 
-test('UNKNOWN numbers are blocked, and shown first with their fix', async (tab) => {
+test('numbers outside of the loaded area codes are blocked, with their fix', async (tab) => {
   await choose(tab, `${HEADER}Di,2125550100,2125550101\n`);
   await scrub(tab);
-  await sees(tab.locator('.title + .note.warn'), 'Do not call 2 numbers that could not be verified');
-  await sees(tab.locator('.title + .note.warn'), 'Go to DNC lists');
-  await rowOf(tab, 'Blocked rows by reason', 'a required DNC list is missing').waitFor();
+  await rowOf(tab, 'Rows by result', 'the National DNC list does not cover the area code', 'Go to DNC lists').waitFor();
   await sees(tab, 'Area codes that had no list: 212 (2 numbers).');
 });
 
@@ -131,25 +142,27 @@ test('the progress bar follows the upload, then is indeterminate', async (tab) =
   assert.deepEqual(bars, ['Uploading: determinate', 'Checking the numbers: indeterminate']);
 });
 
-test('results are removed when the file, a column or an option changes', async (tab) => {
+test('the results fit the first screen, and are discarded only after a question', async (tab) => {
+  await tab.setViewportSize({ width: 1366, height: 768 });
   await choose(tab);
-  for (const change of [
-    () => fill(tab, { Brand: 'acme' }),
-    () => fill(tab, { Campaign: 'spring' }),
-    () => tab.getByLabel(MODE).selectOption('annotate'),
-    () => column(tab, 'mobile').selectOption('ignore'),
-    () => drop(tab, 'next.csv', LEADS),
-  ]) {
-    await scrub(tab);
-    await change();
-    await assertNoResults(tab);
+  await scrub(tab);
+  for (const part of [tab.getByRole('button', { name: 'Download clean.csv' }), rowOf(tab, 'Rows by result', 'Clean')]) {
+    const { y, height } = await part.boundingBox();
+    assert.ok(y > 0 && y + height < 768, `at ${y}`);
   }
+  assert.equal(await tab.getByLabel(MODE).isVisible(), false);
+  await press(tab, 'Change the options');
+  await answer(tab, 'Cancel');
+  await sees(tab, 'Results of leads.csv');
+  await discard(tab, 'Scrub another file');
+  await sees(tab, 'Drop a file here');
+  await assertNoResults(tab);
 });
 
 test('a scrub that is canceled, or whose options change, is aborted and offers no downloads', async (tab) => {
   await choose(tab);
   await tab.route(isScrub, () => {});
-  for (const cancel of [() => press(tab, 'Cancel'), () => fill(tab, { Brand: 'acme' })]) {
+  for (const cancel of [() => press(tab, 'Cancel'), () => fill(tab, { Campaign: 'spring' })]) {
     await Promise.all([tab.waitForRequest(isScrubRequest), press(tab, 'Scrub')]);
     await Promise.all([tab.waitForEvent('requestfailed'), cancel()]);
     await sees(tab, 'The scrub was canceled');
@@ -167,6 +180,7 @@ test(
       [(route) => route.fulfill({ body: 'PK\x03\x04'.padEnd(100) }), 'The results are incomplete'],
     ]) {
       await scrub(tab);
+      await discard(tab);
       await tab.route(isScrub, respond, { times: 1 });
       await press(tab, 'Scrub');
       await sees(tab, message);

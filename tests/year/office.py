@@ -55,6 +55,10 @@ class Office:
         self._unreported_requests: set[str] = set()
         self._call_log_flags: Sequence[str] = OWN_DISPOSITIONS
         self._queried_numbers: set[str] = set()
+        # The lead list in the hosted dialer, and the numbers of it that the dialer's own DNC list has.
+        self._leads_in_use: list[Person] = []
+        self._dialer_dnc_list: set[str] = set()
+        self.newly_blocked_leads = 0
         self.gate_requests = 0
         self.calls = 0
         self.reported_calls: Counter[date] = Counter()
@@ -72,14 +76,15 @@ class Office:
         if len(self.faults[kind]) == 1:
             print(f"first {kind}: {self.faults[kind][0][:1000]}", flush=True)
 
-    def run(self, *arguments: str) -> None:
-        """Runs a routine command, which should succeed without a warning."""
+    def run(self, *arguments: str, expected: str | None = None) -> None:
+        """Runs a routine command, which should succeed without a warning, apart from one that starts with `expected`."""
         done = self.server.processes.run(*arguments, code=None)
         assert done.returncode in (0, 1), done
         if done.returncode:
             self.fault(f"exit code 1 from {arguments[0]}", done.stderr + done.stdout)
         for warning in re.findall("warning: (.*)", done.stderr + done.stdout, re.IGNORECASE):
-            self.fault(f"warning from {arguments[0]}: {first_words(warning)}", warning)
+            if not (expected and warning.startswith(expected)):
+                self.fault(f"warning from {arguments[0]}: {first_words(warning)}", warning)
 
     def write(self, name: str, header: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
         with (self._directory / name).open("w", newline="") as file:
@@ -108,6 +113,7 @@ class Office:
         self.import_state_lists()
         self.take_leads(self.today() - timedelta(1))
         self.import_crm_exports()
+        self.replace_lead_list()
         now = self.clock.now()
         wait_for("backups are current", lambda: server.is_backed_up_to(now))
         recovery_file: str = server.api("POST", "/cluster/server/recovery-file")["content"]
@@ -157,16 +163,37 @@ class Office:
         for source in "customers", "consents":
             self.run("exempt", "import", f"{source}.csv", f"--source={source}", "--granted-by=crm", *flags)
 
-    def scrub(self, leads: list[Person]) -> list[Person]:
+    def scrub(self, leads: list[Person], *flags: str) -> list[Person]:
         """Returns the clean leads."""
         file = self.write("leads.csv", ["Phone", "State"], ((lead.phone, lead.state) for lead in leads))
         # The exit code is 1 if the policies block a row, which is routine.
-        assert self.server.processes.run("scrub", file, "--out=scrubbed", "--overwrite", code=None).returncode in (0, 1)
+        assert self.server.processes.run("scrub", file, "--out=scrubbed", "--overwrite", *flags, code=None).returncode in (0, 1)
         with (self._directory / "scrubbed/blocked.csv").open() as blocked:
             reasons = {row["Phone"]: row["dnc_reason"] for row in csv.DictReader(blocked)}
         for lead in leads:
             self._compare(lead, lead.obstacle(self.clock.now(), is_scrub=True), reasons.get(lead.phone))
         return [lead for lead in leads if lead.phone not in reasons]
+
+    def replace_lead_list(self) -> None:
+        """Gives the hosted dialer a new list, as each week and after a restore."""
+        for old in self.server.api("GET", "/dnc/leads/lists")["lists"]:
+            self.run("leads", "end", old["id"])
+        self._leads_in_use = self.scrub(self.population.sample(300), "--in-use")
+        self._dialer_dnc_list.clear()
+
+    def update_dialer(self) -> None:
+        """The file must have exactly the leads in use who have opted out or are listed, and whom the dialer would still call."""
+        download = json.loads(self.server.processes.run("leads", "blocked", "newly-blocked.csv", "--output=json").stdout)
+        numbers = set((self._directory / "newly-blocked.csv").read_text().split())
+        obstacles = {lead.phone: lead.obstacle(self.clock.now(), is_scrub=True) or "" for lead in self._leads_in_use}
+        blocked = {phone for phone, obstacle in obstacles.items() if obstacle.startswith(("request", "listing"))}
+        for phone in blocked - self._dialer_dnc_list - numbers:
+            self.fault(f"not newly blocked despite {obstacles[phone]}", str(self.population.people[phone]))
+        for phone in numbers - (blocked - self._dialer_dnc_list):
+            self.fault("newly blocked without a cause", str(self.population.people[phone]))
+        self._dialer_dnc_list = blocked
+        self.newly_blocked_leads += len(numbers)
+        self.run("leads", "confirm", download["download_id"])
 
     def call(self, leads: list[Person]) -> None:
         """Asks the gate about every lead, lawful or not, so that faults in both directions show."""
@@ -224,7 +251,10 @@ class Office:
         calls, self._unreported_calls = self._unreported_calls, []
         self._unreported_requests.clear()
         if calls:
-            self.run("calls", "import", self.write(f"calls-{self.gate_requests}.csv", CALL_COLUMNS, calls), *self._call_log_flags)
+            listed = {planted.call_id for planted in self.planted_calls if planted.violation != "outside_hours"}
+            expected = "calls to a number that was LISTED" if any(call[2] in listed for call in calls) else None
+            file = self.write(f"calls-{self.gate_requests}.csv", CALL_COLUMNS, calls)
+            self.run("calls", "import", file, *self._call_log_flags, expected=expected)
             self._call_log_flags = ()
         for phone, called_at, *_, was_dialed, disposition in calls:
             self.reported_calls[datetime.fromisoformat(called_at).astimezone(OFFICE_ZONE).date()] += was_dialed == "Yes"

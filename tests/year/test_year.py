@@ -75,6 +75,8 @@ def restore(office, recovery_file, bucket):
     server.api("POST", "/cluster/backups/take-over")
     office.import_call_log()
     server.processes.run("policy", "accept-attempt-gap")
+    assert [it["state"] for it in server.api("GET", "/dnc/leads/lists")["lists"]] == ["lost"]
+    office.replace_lead_list()
 
 
 def monthly_report(office, last_day):
@@ -108,6 +110,9 @@ def morning(office, day):
         office.review_law_table()
     if day == WRONG_FILE:
         office.import_wrong_file_and_undo()
+    office.update_dialer()
+    if day.weekday() == MONDAY:
+        office.replace_lead_list()
 
 
 def shifts(office, day):
@@ -179,5 +184,6 @@ def test_lawful_calls_go_through_and_no_others(tmp_path):
         print(f"{len(examples)} x {kind}")
     assert office.calls > max(office.gate_requests / 4, BUSY_CALLS if HAS_BUSY_MONTH else 0)
     assert len(office.planted_calls) == sum(len(obstacles) for day, obstacles in MISTAKES.items() if day <= LAST_DAY)
+    assert office.newly_blocked_leads > 0
     assert list(office.faults) == []
     assert growth.faults() == []

@@ -39,6 +39,7 @@ fn print_summary(response: &EraseNumberResponse) -> Result<()> {
         (response.removed_opt_outs, "free text of removed opt-outs"),
         (response.ended_exemptions, "proofs and free text of ended exemptions"),
         (u64::from(response.scrub_results), "all stored scrub results of the tenant"),
+        (u64::from(response.lead_lists), "the number, from lead lists in use"),
     ];
     let mut rows: Vec<_> = categories
         .into_iter()

@@ -26,6 +26,7 @@ pub mod import;
 pub mod imports;
 pub mod key;
 pub mod layout;
+pub mod leads;
 pub mod mistyped;
 pub mod output;
 pub mod pages;

@@ -54,6 +54,8 @@ pub enum Command {
     /// Exit codes: 0 on success, 1 if the results are complete but some numbers are UNKNOWN, 2 on failure (no results
     /// are written).
     Scrub(dnc_commands::scrub::ScrubArgs),
+    /// Keep the lead lists in your dialer clean: list them, and download their newly blocked numbers.
+    Leads(dnc_commands::leads::LeadsArgs),
     /// Show whether the calling hours allow a call to a number, and until or from when. It does not check the lists.
     ///
     /// Exit codes: 0 if the call is allowed, 1 if it is not, 2 on failure.

@@ -7,6 +7,7 @@ use dnc_proto::v1;
 use dnc_proto::v1::audit_service_client::AuditServiceClient;
 use dnc_proto::v1::cluster_service_client::ClusterServiceClient;
 use dnc_proto::v1::explain_request::What;
+use dnc_proto::v1::lead_list_service_client::LeadListServiceClient;
 use dnc_proto::v1::report_service_client::ReportServiceClient;
 use dnc_proto::v1::rule_service_client::RuleServiceClient;
 use dnc_proto::v1::scrub_service_client::ScrubServiceClient;
@@ -68,6 +69,23 @@ impl Client {
         Ok(self.unwrap_response(
             router.max_decoding_message_size(MAX_RESPONSE_BYTES).download_scrub_results(request).await?,
         ))
+    }
+
+    /// Marks a scrub that ran on this machine as in use. `parts` together are its clean numbers. The RPC is not retried.
+    pub async fn use_local_scrub(&self, id: &str, parts: Vec<v1::CleanNumbers>) -> Result<v1::LeadList, Error> {
+        let mut router = LeadListServiceClient::new(self.routers.first_ready(CONNECT_TIMEOUT).await?);
+        let message = |numbers| v1::UseLocalScrubRequest { id: id.into(), numbers: Some(numbers) };
+        let request = self.new_request(tokio_stream::iter(Vec::from_iter(parts.into_iter().map(message))));
+        Ok(self.unwrap_response(router.use_local_scrub(request).await?))
+    }
+
+    /// Downloads numbers of the lead lists in use. The file is complete only if the stream ends without an error.
+    pub async fn download_leads(
+        &self,
+        request: v1::DownloadLeadsRequest,
+    ) -> Result<Streaming<v1::DownloadLeadsResponse>, Error> {
+        let mut router = LeadListServiceClient::new(self.routers.first_responding(CONNECT_TIMEOUT).await?);
+        Ok(self.unwrap_response(router.download_leads(self.new_request(request)).await?))
     }
 
     /// Exports audit records as a file, which is complete only if the stream ends without an error. The RPC is not

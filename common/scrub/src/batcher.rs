@@ -37,7 +37,6 @@ struct BatchQueries {
     /// The valid numbers among its phones.
     numbers: Vec<u64>,
     addresses: PositionsByState,
-    marked: Vec<u64>,
 }
 
 impl RowBatcher {
@@ -54,8 +53,8 @@ impl RowBatcher {
     }
 
     fn submit(&mut self) -> Result<(), Error> {
-        let (batch, BatchQueries { numbers, addresses, marked }) = (take(&mut self.batch), take(&mut self.queries));
-        let checker = Arc::clone(&self.checker);
+        let (batch, BatchQueries { numbers, addresses }) = (take(&mut self.batch), take(&mut self.queries));
+        let (checker, marked) = (Arc::clone(&self.checker), batch.marked.clone());
         let check = tokio::spawn(async move {
             checker.record(marked, CheckReason::Marked).await?;
             checker.check(numbers, addresses).await
@@ -85,10 +84,10 @@ impl LeadSink for RowBatcher {
         let error = row.bad.or((row.phones.len() > MAX_BATCH_NUMBERS).then_some(LineError::TooManyDigits));
         let mut states = Some(StateSet::default());
         if error.is_none() {
-            self.queries.marked.extend(row.marked.iter().map(|number| number.to_u64()));
+            self.batch.marked.extend(row.marked.iter().map(|number| number.to_u64()));
             states = self.addresses.states(&row);
         }
-        let (Batch { text, phones, rows }, BatchQueries { numbers, addresses, .. }) =
+        let (Batch { text, phones, rows, .. }, BatchQueries { numbers, addresses }) =
             (&mut self.batch, &mut self.queries);
         let (text_start, phones_start) = (text.len(), phones.len());
         text.extend_from_slice(row.text);
@@ -105,7 +104,7 @@ impl LeadSink for RowBatcher {
             text: text_start..text.len(),
             phones: phones_start..phones.len(),
             error,
-            has_unreadable_address: states.is_none(),
+            states,
         });
         if phones.len() >= MAX_BATCH_NUMBERS || rows.len() >= MAX_BATCH_ROWS || text.len() >= MAX_BATCH_BYTES {
             self.submit()?;

@@ -5,7 +5,7 @@ use dnc_diagnostic::Diagnostic;
 use dnc_files::LineError;
 use dnc_proto::v1::{self, PackedVerdict};
 
-use crate::ScrubMode;
+use crate::{BlockCause, ScrubMode};
 
 /// The verdict of a number or a row, in order of increasing severity. A row has the most severe verdict of its numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -27,6 +27,8 @@ pub struct ScrubOutcome {
     pub reason: String,
     /// For LISTED: the names of the lists that block the number.
     pub lists: Vec<String>,
+    /// Empty for CLEAR.
+    pub cause: BlockCause,
     pub result: v1::PackedAnswer,
 }
 
@@ -120,11 +122,21 @@ impl ScrubOutcome {
             other => (ScrubVerdict::Unknown, code(other.as_str_name(), "PACKED_VERDICT_")),
         };
         let lists = if verdict == ScrubVerdict::Listed { crate::explain::blocking_lists(&result) } else { Vec::new() };
-        Self { verdict, reason, lists, result }
+        let cause = match verdict {
+            ScrubVerdict::Clear => BlockCause::default(),
+            _ => BlockCause::of_result(&result, reason.split(' ').next().unwrap_or_default()),
+        };
+        Self { verdict, reason, lists, cause, result }
     }
 
     pub fn without_check(verdict: ScrubVerdict, reason: String) -> Self {
-        Self { verdict, reason, lists: Vec::new(), result: v1::PackedAnswer::default() }
+        let cause = match (verdict, reason.as_str()) {
+            (ScrubVerdict::Excluded, "row_filtered") => BlockCause::new(&reason, "Not one of the rows that you chose"),
+            (ScrubVerdict::Excluded, _) => BlockCause::new(&reason, "Marked do-not-call in the file"),
+            (ScrubVerdict::NoNumber, _) => BlockCause::new("no_number", "No phone number"),
+            _ => BlockCause::new("invalid", "Invalid phone number or unreadable row"),
+        };
+        Self { verdict, reason, lists: Vec::new(), cause, result: v1::PackedAnswer::default() }
     }
 
     pub fn from_error(error: LineError) -> Self {
@@ -151,6 +163,12 @@ impl ScrubOutcome {
             outcome.result.warnings.extend(added);
             outcome
         })
+    }
+
+    /// Whether it is UNKNOWN because a policy forbids the call, rather than for lack of data.
+    pub fn is_blocked_by_policy(&self) -> bool {
+        use PackedVerdict::{AttemptLimit, NoConsent, StateRules};
+        matches!(self.result.verdict(), AttemptLimit | NoConsent | StateRules)
     }
 
     pub fn is_unavailable(&self) -> bool {

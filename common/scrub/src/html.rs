@@ -1,6 +1,7 @@
 //! Renders the receipt of a scrub as a printable HTML page.
 
 use askama::Template;
+use dnc_core::registry::list_title;
 use jiff::Timestamp;
 
 use crate::{FileDigest, Receipt};
@@ -42,7 +43,7 @@ pub fn render(receipt: &Receipt) -> String {
         ("Clean rows with warnings", receipt.rows_with_warnings),
         ("Blocked rows", rows.blocked),
         ("Numbers checked", receipt.numbers_checked),
-        ("Numbers that could not be verified (UNKNOWN)", receipt.numbers_unknown),
+        ("Numbers that could not be verified", receipt.numbers_unverified),
         ("Numbers removed from clean rows", receipt.numbers_blanked),
         ("Formulas escaped", receipt.formulas_escaped),
     ];
@@ -52,17 +53,14 @@ pub fn render(receipt: &Receipt) -> String {
         .iter()
         .map(|warning| (format!("In {} of the clean rows", warning.rows), warning.finding.to_string()));
     page.add_section("Warnings", warnings);
-    for (title, counts) in [
-        ("Blocked rows by reason", &receipt.blocked_by_reason),
-        ("Blocked rows by list", &receipt.blocked_by_list),
-        ("Numbers in area codes without a list or subscription", &receipt.uncovered_area_codes),
-    ] {
-        page.add_section(title, counts.iter().map(|(name, count)| (name, count.to_string())));
-    }
+    let blocked = receipt.blocked_rows.iter().map(|blocked| (&blocked.cause.label, blocked.rows.to_string()));
+    page.add_section("Blocked rows", blocked);
+    let uncovered = receipt.uncovered_area_codes.iter().map(|(area, count)| (area, count.to_string()));
+    page.add_section("Numbers in area codes without a list or subscription", uncovered);
     let lists = receipt
         .lists
         .iter()
-        .map(|list| (&list.registry, format!("version {}, dated {}", list.version, list.list_date)));
+        .map(|list| (list_title(&list.registry), format!("version {}, dated {}", list.version, list.list_date)));
     page.add_section("Lists", lists);
     page.add_section("Phone columns", receipt.tables.iter().map(|table| (&table.name, table.phone_columns.join(", "))));
     let file =

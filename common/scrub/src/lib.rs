@@ -8,11 +8,13 @@
 //! dnc_files::leads -> batcher -> checker (retries) -> row_writer -> sorter (decision, format) -> output, receipt
 //! ```
 //!
-//! Memory use does not depend on the file's size: only a few batches are in flight.
+//! Memory use does not depend on the file's size: only a few batches are in flight. The exception is the
+//! [`CleanNumbers`], which a later [`Scrub::recheck`] needs.
 
 mod addresses;
 mod batcher;
 mod checker;
+mod clean_numbers;
 mod decision;
 mod explain;
 mod format;
@@ -20,6 +22,7 @@ mod html;
 mod output;
 mod preview;
 mod receipt;
+mod recheck;
 mod record;
 mod results;
 mod row_writer;
@@ -40,10 +43,13 @@ use tokio_util::sync::CancellationToken;
 
 use self::batcher::RowBatcher;
 pub use self::checker::{CheckError, CheckReason, Checker};
+pub use self::clean_numbers::{CleanNumbers, MAX_CLEAN_NUMBERS};
+pub use self::explain::BlockCause;
 pub use self::preview::{Preview, TablePreview, preview};
-pub use self::receipt::{FileDigest, ListUsed, Receipt, RowCounts, TableSummary};
+pub use self::receipt::{BlockedRows, FileDigest, ListUsed, Receipt, RowCounts, TableSummary};
+pub use self::recheck::RecheckVerdict;
 pub use self::results::ScrubResults;
-use self::sorter::Sorter;
+use self::sorter::{SortedRows, Sorter};
 
 /// What to do with a row that has a number that is not CLEAR.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
@@ -58,7 +64,7 @@ pub enum ScrubMode {
     Annotate,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Scrub {
     /// The scrub's ID, from [`new_id`]. It is the `call_id` of all its checks in the audit log.
     pub id: String,
@@ -82,6 +88,8 @@ pub struct Scrub {
     pub with_hours: bool,
     /// Adds a column with the policy warnings of each row that may be called.
     pub with_warnings: bool,
+    /// Collects [`ScrubResults::clean_numbers`].
+    pub keeps_clean_numbers: bool,
     /// The limit on the text of all result rows together.
     pub max_output_bytes: u64,
     /// The limit on sheets with phone numbers. Each keeps 2 result files open until the scrub ends.
@@ -158,7 +166,7 @@ impl Scrub {
         let (mut batcher, tasks) = RowBatcher::new(checker);
         let (reader, options) = (Cancelable::new(&input, || cancel.is_cancelled()), self.effective_read_options());
         let (runtime, stop) = (Handle::current(), cancel.child_token());
-        let (notes, (files, tally)) = std::thread::scope(|scope| {
+        let (notes, SortedRows { files, tally, clean_numbers }) = std::thread::scope(|scope| {
             let writer = scope.spawn(|| row_writer::write_all(Sorter::new(self, directory), tasks, &runtime, &stop));
             let notes = dnc_files::leads(&self.file_name, reader, &options, &mut batcher, progress)
                 .map_err(|error| if cancel.is_cancelled() { Error::Canceled } else { error.into() })
@@ -172,9 +180,11 @@ impl Scrub {
             }
         })?;
         input.rewind()?;
-        ScrubResults::new(directory, files, (&self.file_name, input), |digest, outputs| {
+        let mut results = ScrubResults::new(directory, files, (&self.file_name, input), |digest, outputs| {
             tally.into_receipt(self, started_at, digest, outputs, notes)
-        })
+        })?;
+        results.clean_numbers = clean_numbers;
+        Ok(results)
     }
 }
 

@@ -13,6 +13,7 @@ use serde::Serialize;
 
 use crate::checker::BatchOutcomes;
 use crate::decision::{PhoneResult, RowDecision, ScrubOutcome, ScrubVerdict, is_blocked, warnings};
+use crate::explain::{BlockCause, Expiration};
 use crate::{Scrub, ScrubMode};
 
 /// Printed on every receipt: the limits of `valid_until`.
@@ -55,6 +56,8 @@ pub struct Receipt {
     pub tables: Vec<TableSummary>,
     /// Rows by result.
     pub rows: RowCounts,
+    /// Blocked rows by cause, most frequent first. They add up to `rows.blocked`.
+    pub blocked_rows: Vec<BlockedRows>,
     /// Blocked rows by reason. A row counts once, for its first reason.
     pub blocked_by_reason: BTreeMap<String, u64>,
     /// Blocked rows by list. A row counts for each list that has the number that determined its verdict.
@@ -69,7 +72,9 @@ pub struct Receipt {
     pub numbers_checked: u64,
     /// The numbers among them that are UNKNOWN.
     pub numbers_unknown: u64,
-    /// The most frequent cause of UNKNOWN, and how to fix it.
+    /// The UNKNOWN numbers that lack a list or a response. A policy blocks the others.
+    pub numbers_unverified: u64,
+    /// The most frequent cause of UNKNOWN, preferably of an unverified number, and how to fix it.
     pub unknown_advice: Option<String>,
     /// The same cause with a code, and without advice for the command line.
     pub unknown_cause: Option<Diagnostic>,
@@ -83,6 +88,13 @@ pub struct Receipt {
     pub notes: Vec<String>,
     /// The same as `notes`, with codes and parameters.
     pub diagnostics: Vec<Diagnostic>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct BlockedRows {
+    #[serde(flatten)]
+    pub cause: BlockCause,
+    pub rows: u64,
 }
 
 /// One finding of a policy, and the count of clean rows that have it.
@@ -144,23 +156,23 @@ pub struct Tally {
     tenant: String,
     tables: Vec<TableSummary>,
     rows: RowCounts,
-    blocked_by_reason: BTreeMap<String, u64>,
+    blocked_rows: Vec<BlockedRows>,
     blocked_by_list: BTreeMap<String, u64>,
     uncovered_areas: BTreeMap<Area, u64>,
     rows_with_warnings: u64,
     warnings: Vec<PolicyWarning>,
     numbers_checked: u64,
     numbers_unknown: u64,
+    numbers_unverified: u64,
     numbers_blanked: u64,
     /// The rows that were checked without their address.
     pub unreadable_addresses: u64,
     pub formulas_escaped: u64,
-    /// The earliest expiry that a clean row relies on, in Unix seconds.
-    valid_until: Option<i64>,
-    valid_until_reason: String,
+    expiration: Option<Expiration>,
     /// A router of release 0.2 responded, which does not report expiry times.
     has_old_router: bool,
-    unknown_causes: BTreeMap<(Diagnostic, String), u64>,
+    /// By whether the numbers are unverified, the cause and its fix.
+    unknown_causes: BTreeMap<(bool, (Diagnostic, String)), u64>,
     lists: BTreeSet<ListUsed>,
     notes: BTreeSet<Diagnostic>,
 }
@@ -198,14 +210,14 @@ impl Tally {
         }
         self.notes.extend(outcomes.lacks_warnings.then(|| {
             // Reference: A router is too old to report missing consent or state rules.
-            reason!("policy_warnings_unknown").message("a router is too old to report missing consent or state rules")
+            reason!("policy_warnings_unknown").warning("a router is too old to report missing consent or state rules")
         }));
         self.has_old_router |= outcomes.tenant.is_empty();
         self.tenant = outcomes.tenant.clone().max(std::mem::take(&mut self.tenant));
         self.numbers_checked += outcomes.index.len() as u64;
         let mut counts = vec![0; outcomes.distinct.len()];
         outcomes.index.iter().for_each(|index| counts[*index] += 1);
-        for (ScrubOutcome { verdict, result, .. }, count) in
+        for (outcome @ ScrubOutcome { verdict, result, .. }, count) in
             outcomes.distinct.iter().zip(counts).filter(|outcome_count| outcome_count.1 > 0)
         {
             for v1::Evidence { registry, version, list_date, .. } in
@@ -224,7 +236,9 @@ impl Tally {
             );
             if *verdict == ScrubVerdict::Unknown {
                 self.numbers_unknown += count;
-                let cause = explain_unknown(result);
+                let is_unverified = !outcome.is_blocked_by_policy();
+                self.numbers_unverified += if is_unverified { count } else { 0 };
+                let cause = (is_unverified, explain_unknown(result));
                 if self.unknown_causes.len() < MAX_MESSAGES || self.unknown_causes.contains_key(&cause) {
                     *self.unknown_causes.entry(cause).or_default() += count;
                 }
@@ -242,29 +256,31 @@ impl Tally {
         if decision != RowDecision::Blocked {
             self.rows.clean += 1;
             self.add_warnings(phones);
+            let mut is_expiring = false;
             for phone in phones {
                 if is_blocked(phones, phone.column) {
                     self.numbers_blanked += 1;
-                } else if let Some(expiry) = phone.outcome.result.valid_until
-                    && self.valid_until.is_none_or(|earliest| expiry.seconds < earliest)
-                {
-                    self.valid_until = Some(expiry.seconds);
-                    self.valid_until_reason = crate::explain::expiration(&phone.outcome.result);
+                } else if let Some(expiry) = phone.outcome.result.valid_until {
+                    self.expiration.take_if(|earliest| expiry.seconds < earliest.at);
+                    let new = || Expiration::new(expiry.seconds, &phone.outcome.result);
+                    is_expiring |= self.expiration.get_or_insert_with(new).at == expiry.seconds;
                 }
             }
+            self.expiration.iter_mut().for_each(|earliest| earliest.rows += u64::from(is_expiring));
             return;
         }
         self.rows.blocked += 1;
-        let first_reason = outcome.reason.split(' ').next().unwrap_or_default();
-        let (count, reason) = match outcome.verdict {
-            ScrubVerdict::Listed => (&mut self.rows.listed, first_reason),
-            ScrubVerdict::Unknown => (&mut self.rows.unknown, first_reason),
-            ScrubVerdict::Excluded => (&mut self.rows.excluded, first_reason),
-            ScrubVerdict::Invalid => (&mut self.rows.invalid, "invalid"),
-            ScrubVerdict::NoNumber | ScrubVerdict::Clear => (&mut self.rows.no_number, "no_number"),
-        };
-        *count += 1;
-        increment(&mut self.blocked_by_reason, reason);
+        *match outcome.verdict {
+            ScrubVerdict::Listed => &mut self.rows.listed,
+            ScrubVerdict::Unknown => &mut self.rows.unknown,
+            ScrubVerdict::Excluded => &mut self.rows.excluded,
+            ScrubVerdict::Invalid => &mut self.rows.invalid,
+            ScrubVerdict::NoNumber | ScrubVerdict::Clear => &mut self.rows.no_number,
+        } += 1;
+        match self.blocked_rows.iter_mut().find(|known| known.cause == outcome.cause) {
+            Some(known) => known.rows += 1,
+            None => self.blocked_rows.push(BlockedRows { cause: outcome.cause.clone(), rows: 1 }),
+        }
         outcome.lists.iter().for_each(|list| increment(&mut self.blocked_by_list, list));
     }
 
@@ -293,20 +309,28 @@ impl Tally {
     ) -> Receipt {
         self.notes.extend(dnc_files::reading_notes(notes));
         // Reference: The lead file has no rows.
-        self.notes.extend((self.rows.total == 0).then(|| reason!("no_rows").message("WARNING: the file has no rows")));
+        self.notes.extend((self.rows.total == 0).then(|| reason!("no_rows").warning("the file has no rows")));
         if let count @ 1.. = self.unreadable_addresses {
             // Reference: Some rows follow their area code, because their state or ZIP code cannot be read.
-            self.notes.insert(reason!("addresses_unreadable", count).message(format!(
-                "WARNING: rows that follow their area code, because their state or ZIP code cannot be read: {count}"
+            self.notes.insert(reason!("addresses_unreadable", count).warning(format!(
+                "rows that follow their area code, because their state or ZIP code cannot be read: {count}"
             )));
         }
-        let unknown = self.unknown_causes.into_iter().max_by_key(|(_, count)| *count).map(|(cause, _)| cause);
+        let unknown =
+            self.unknown_causes.into_iter().max_by_key(|((is_unverified, _), count)| (*is_unverified, *count));
+        let unknown = unknown.map(|((_, cause), _)| cause);
+        self.blocked_rows.sort_by_key(|blocked| std::cmp::Reverse(blocked.rows));
+        let mut blocked_by_reason = BTreeMap::new();
+        for BlockedRows { cause, rows } in &self.blocked_rows {
+            let reason = if cause.state.is_empty() { &cause.reason } else { "state_rules" };
+            *blocked_by_reason.entry(reason.into()).or_default() += rows;
+        }
         if self.has_old_router {
-            self.valid_until = None;
+            self.expiration = None;
             self.notes.insert(
                 // Reference: A router is too old to report when lists expire; see the list dates.
                 reason!("expiration_unknown")
-                    .message("a router is too old to report when lists expire; see the list dates"),
+                    .warning("a router is too old to report when lists expire; see the list dates"),
             );
         }
         Receipt {
@@ -318,9 +342,9 @@ impl Tally {
             mode: scrub.mode,
             started_at,
             finished_at: Timestamp::now(),
-            valid_until: self.valid_until.and_then(|seconds| Timestamp::from_second(seconds).ok()),
-            valid_until_reason: match self.valid_until {
-                Some(_) => self.valid_until_reason,
+            valid_until: self.expiration.as_ref().and_then(|first| Timestamp::from_second(first.at).ok()),
+            valid_until_reason: match self.expiration {
+                Some(first) => first.sentence(),
                 None if self.has_old_router => "A router is too old to report when lists expire.".into(),
                 None if self.rows.clean == 0 => "No row is clean.".into(),
                 None => "No clean row relies on a list or exemption that expires.".into(),
@@ -330,7 +354,8 @@ impl Tally {
             outputs,
             tables: self.tables,
             rows: self.rows,
-            blocked_by_reason: self.blocked_by_reason,
+            blocked_rows: self.blocked_rows,
+            blocked_by_reason,
             blocked_by_list: self.blocked_by_list,
             uncovered_area_codes: self
                 .uncovered_areas
@@ -341,6 +366,7 @@ impl Tally {
             warnings: self.warnings,
             numbers_checked: self.numbers_checked,
             numbers_unknown: self.numbers_unknown,
+            numbers_unverified: self.numbers_unverified,
             unknown_advice: unknown.as_ref().map(|(cause, advice)| format!("{cause}; {advice}")),
             unknown_cause: unknown.map(|(cause, _)| cause),
             numbers_blanked: self.numbers_blanked,

@@ -9,12 +9,14 @@ use tempfile::NamedTempFile;
 use zip::write::SimpleFileOptions;
 use zip::{CompressionMethod, ZipWriter};
 
-use crate::{Error, FileDigest, Receipt, html};
+use crate::{CleanNumbers, Error, FileDigest, Receipt, html};
 
 /// The files of a complete scrub.
 pub struct ScrubResults {
     /// The content of `receipt.json`.
     pub receipt: Receipt,
+    /// `None` unless they were requested and within their limit.
+    pub clean_numbers: Option<CleanNumbers>,
     /// Each temporary file with its final name. `receipt.json` is last.
     files: Vec<(String, NamedTempFile)>,
 }
@@ -56,11 +58,11 @@ impl ScrubResults {
 
     /// Adds warnings to the receipt, and writes its files again.
     pub fn with_warnings(self, directory: &Path, warnings: Vec<Diagnostic>) -> io::Result<Self> {
-        let Self { mut receipt, mut files } = self;
+        let Self { mut receipt, clean_numbers, mut files } = self;
         receipt.notes.extend(warnings.iter().map(ToString::to_string));
         receipt.diagnostics.extend(warnings);
         files.retain(|(name, _)| !name.starts_with("receipt."));
-        Self::with_receipt(directory, files, receipt)
+        Ok(Self { clean_numbers, ..Self::with_receipt(directory, files, receipt)? })
     }
 
     fn with_receipt(directory: &Path, mut files: Vec<(String, NamedTempFile)>, receipt: Receipt) -> io::Result<Self> {
@@ -70,7 +72,7 @@ impl ScrubResults {
             file.write_all(text.as_bytes())?;
             files.push((name.into(), file));
         }
-        Ok(Self { receipt, files })
+        Ok(Self { receipt, clean_numbers: None, files })
     }
 
     /// Opens each file for reading, with its name.

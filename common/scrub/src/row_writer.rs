@@ -4,8 +4,8 @@
 use std::ops::Range;
 use std::sync::mpsc::{Receiver, SyncSender};
 
+use dnc_core::policy::StateSet;
 use dnc_files::{LeadPhone, LeadTable, LineError};
-use tempfile::NamedTempFile;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -13,8 +13,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::Error;
 use crate::checker::{BatchOutcomes, CheckError};
 use crate::decision::{PhoneResult, ScrubOutcome};
-use crate::receipt::Tally;
-use crate::sorter::{CheckedRow, Sorter};
+use crate::sorter::{CheckedRow, SortedRows, Sorter};
 
 pub enum WriterTask {
     /// The sender is notified if the table is accepted.
@@ -29,6 +28,8 @@ pub struct Batch {
     pub text: Vec<u8>,
     pub phones: Vec<LeadPhone>,
     pub rows: Vec<BatchRow>,
+    /// The numbers that the file marks as do-not-call.
+    pub marked: Vec<u64>,
 }
 
 pub struct BatchRow {
@@ -36,16 +37,17 @@ pub struct BatchRow {
     pub text: Range<usize>,
     pub phones: Range<usize>,
     pub error: Option<LineError>,
-    pub has_unreadable_address: bool,
+    /// `None` if its address cannot be read.
+    pub states: Option<StateSet>,
 }
 
-/// Returns the result files with their final names. The scrub is canceled if `tasks` stop before their end.
+/// The scrub is canceled if `tasks` stop before their end.
 pub fn write_all(
     mut sorter: Sorter<'_>,
     tasks: Receiver<WriterTask>,
     runtime: &Handle,
     cancel: &CancellationToken,
-) -> Result<(Vec<(String, NamedTempFile)>, Tally), Error> {
+) -> Result<SortedRows, Error> {
     for task in tasks {
         match task {
             WriterTask::Table(table, accepted) => {
@@ -83,15 +85,22 @@ impl Batch {
         };
         let results: Vec<PhoneResult<'_>> = self.phones.iter().map(result).collect();
         sorter.tally.add_batch(outcomes);
+        sorter.clean.iter_mut().for_each(|clean| clean.add_marked(&self.marked));
         for row in &self.rows {
-            let (error, results) = if row.has_unreadable_address && outcomes.may_enforce_policy {
+            let (error, results) = if row.states.is_none() && outcomes.may_enforce_policy {
                 (Some(LineError::UnreadableAddress), &[][..])
             } else {
-                sorter.tally.unreadable_addresses += u64::from(row.has_unreadable_address);
+                sorter.tally.unreadable_addresses += u64::from(row.states.is_none());
                 (row.error, &results[row.phones.clone()])
             };
             let text = &self.text[row.text.clone()];
-            sorter.write_row(&CheckedRow { line: row.line, text, error, results })?;
+            sorter.write_row(&CheckedRow {
+                line: row.line,
+                text,
+                error,
+                results,
+                states: row.states.unwrap_or_default(),
+            })?;
         }
         Ok(())
     }

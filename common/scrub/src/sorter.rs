@@ -2,9 +2,11 @@
 
 use std::path::Path;
 
+use dnc_core::policy::StateSet;
 use dnc_files::{LeadTable, LineError, text_of};
 use tempfile::NamedTempFile;
 
+use crate::clean_numbers::{CleanCollector, CleanNumbers};
 use crate::decision::{PhoneResult, RowDecision, ScrubOutcome, ScrubVerdict, decide, is_blocked, warnings, worst};
 use crate::format::{self, CellEdit, RowFormatter};
 use crate::output::OutputFile;
@@ -29,6 +31,15 @@ pub struct CheckedRow<'a> {
     /// Why the row is malformed. If set, there are no results.
     pub error: Option<LineError>,
     pub results: &'a [PhoneResult<'a>],
+    /// The states of its address.
+    pub states: StateSet,
+}
+
+/// The result files with their final names, and what was counted in them.
+pub struct SortedRows {
+    pub files: Vec<(String, NamedTempFile)>,
+    pub tally: Tally,
+    pub clean_numbers: Option<CleanNumbers>,
 }
 
 /// Distributes rows among the result files of a scrub.
@@ -43,6 +54,7 @@ pub struct Sorter<'a> {
     table_count: usize,
     output_bytes: u64,
     pub tally: Tally,
+    pub clean: Option<CleanCollector>,
 }
 
 fn shortened(name: &[u8]) -> &[u8] {
@@ -65,6 +77,7 @@ impl<'a> Sorter<'a> {
             table_count: 0,
             output_bytes: 0,
             tally,
+            clean: scrub.keeps_clean_numbers.then(CleanCollector::default),
         }
     }
 
@@ -154,6 +167,9 @@ impl<'a> Sorter<'a> {
             .or(unchecked.as_ref())
             .expect("a row has either a result or an unchecked outcome");
         self.tally.add_row(decision, outcome, results);
+        if let Some(clean) = self.clean.as_mut().filter(|_| decision != RowDecision::Blocked) {
+            clean.add_row(results, row.states);
+        }
 
         let is_clean_file = !is_annotated && decision != RowDecision::Blocked;
         let is_unsplit = matches!(row.error, Some(LineError::OpenQuote | LineError::CarriageReturn));
@@ -220,11 +236,16 @@ impl<'a> Sorter<'a> {
         self.formatter.add_cell(outcome.map_or("", |outcome| &outcome.reason).as_bytes());
     }
 
-    pub fn finish(mut self) -> Result<(Vec<(String, NamedTempFile)>, Tally), Error> {
+    pub fn finish(mut self) -> Result<SortedRows, Error> {
         if self.outputs.is_empty() {
             return Err(Error::UnsupportedInput("the file has no table with phone numbers".into()));
         }
         self.tally.formulas_escaped = self.formatter.escaped_cells;
-        Ok((self.outputs.into_iter().map(OutputFile::finish).collect::<Result<_, _>>()?, self.tally))
+        let files = self.outputs.into_iter().map(OutputFile::finish).collect::<Result<_, _>>()?;
+        Ok(SortedRows {
+            files,
+            tally: self.tally,
+            clean_numbers: self.clean.and_then(|clean| clean.finish(self.scrub)),
+        })
     }
 }

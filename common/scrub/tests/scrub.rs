@@ -8,7 +8,7 @@ use std::sync::{Arc, LazyLock};
 use calamine::{Data, Reader, Xlsx};
 use dnc_core::base::failure::FailureKind;
 use dnc_proto::v1::{self, PackedVerdict};
-use dnc_scrub::{CheckError, Checker, Error, Receipt, Scrub, ScrubMode};
+use dnc_scrub::{CheckError, Checker, CleanNumbers, Error, Receipt, Scrub, ScrubMode};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use proptest::prelude::*;
@@ -37,6 +37,7 @@ impl Checker for LastDigitChecker {
                 ..Default::default()
             }],
             valid_until: seconds.map(|seconds| prost_types::Timestamp { seconds, nanos: 0 }),
+            expiring_registry: seconds.map(|seconds| if seconds == LIST_EXPIRES { "federal" } else { "" }.into()),
             ..Default::default()
         };
         let missing = v1::MissingList { message: "too old".into(), remedy: "reload".into(), ..Default::default() };
@@ -62,6 +63,7 @@ impl Checker for LastDigitChecker {
 struct ScrubOutput {
     files: BTreeMap<String, Vec<u8>>,
     receipt: Result<Receipt, Error>,
+    clean_numbers: Option<CleanNumbers>,
 }
 
 impl ScrubOutput {
@@ -74,6 +76,7 @@ fn settings(mode: ScrubMode, verbatim: bool) -> Scrub {
     Scrub {
         max_output_bytes: u64::MAX,
         max_tables: usize::MAX,
+        keeps_clean_numbers: true,
         id: dnc_scrub::new_id(),
         file_name: "<leads>".into(),
         read_options: dnc_files::Options::default(),
@@ -92,17 +95,18 @@ fn scrub_with(input: impl AsRef<[u8]>, mode: ScrubMode, verbatim: bool) -> Scrub
     let (directory, mut file) = (tempfile::tempdir().unwrap(), tempfile::tempfile().unwrap());
     file.write_all(input.as_ref()).and_then(|()| file.rewind()).unwrap();
     let _runtime = RUNTIME.enter();
-    let results = settings(mode, verbatim).run(
+    let mut results = settings(mode, verbatim).run(
         file,
         directory.path(),
         Arc::new(LastDigitChecker),
         &CancellationToken::new(),
         &mut |_| {},
     );
+    let clean_numbers = results.as_mut().ok().and_then(|results| results.clean_numbers.take());
     let receipt = results.map(|results| results.publish(directory.path()).unwrap());
     let read =
         |entry: std::fs::DirEntry| (entry.file_name().into_string().unwrap(), std::fs::read(entry.path()).unwrap());
-    ScrubOutput { files: directory.path().read_dir().unwrap().flatten().map(read).collect(), receipt }
+    ScrubOutput { files: directory.path().read_dir().unwrap().flatten().map(read).collect(), receipt, clean_numbers }
 }
 
 fn scrub(input: impl AsRef<[u8]>, mode: ScrubMode) -> ScrubOutput {
@@ -147,9 +151,26 @@ fn rows_are_split_and_the_receipt_accounts_for_all_of_them() {
 #[test]
 fn the_receipt_names_the_blocking_list_and_what_expires() {
     let receipt = scrub(LEADS, ScrubMode::BlankBlocked).receipt.unwrap();
-    assert!(receipt.valid_until_reason.contains("purchase exemption"));
+    assert!(receipt.valid_until_reason.contains("relationship or consent expires, which affects 1 of"));
     assert!(receipt.uncovered_area_codes.is_empty(), "a stale list is not a missing one");
-    assert_eq!(scrub(LEADS, ScrubMode::Split).receipt.unwrap().blocked_by_list["federal list"], 1);
+    let receipt = scrub(LEADS, ScrubMode::Split).receipt.unwrap();
+    assert_eq!(receipt.blocked_by_list["federal list"], 1);
+    assert!(
+        receipt.valid_until_reason.contains("National DNC list") && receipt.valid_until_reason.contains("affects 2")
+    );
+    assert_eq!(receipt.blocked_rows[0].cause.label, "On the National DNC list");
+    assert_eq!(receipt.blocked_rows.iter().map(|blocked| blocked.rows).sum::<u64>(), receipt.rows.blocked);
+}
+
+#[test]
+fn the_clean_numbers_are_those_of_the_clean_file_with_their_other_states() {
+    let leads = "Phone,Cell,State\n2015550100,2015550101,NJ\n2015550104,,TX\n2015550104,,NJ\n2015550102,,TX\n";
+    let clean = |mode| v1::CleanNumbers::from(scrub(leads, mode).clean_numbers.unwrap());
+    let in_texas = v1::StateNumbers { state: "US-TX".into(), numbers: vec![12_015_550_104] };
+    assert_eq!(clean(ScrubMode::Split).addresses, [in_texas]);
+    assert_eq!(clean(ScrubMode::Split).numbers, [12_015_550_104]);
+    assert_eq!(clean(ScrubMode::Annotate).numbers, [12_015_550_104]);
+    assert_eq!(clean(ScrubMode::BlankBlocked).numbers, [12_015_550_100, 12_015_550_104]);
 }
 
 #[test]

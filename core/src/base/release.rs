@@ -54,7 +54,8 @@ pub const LEVEL_6: u32 = 6;
 /// enforcing consent for recorded voices alone, [`crate::optouts::repeat`], the opt-in dates of removals, the shard rules of
 /// [`ShardCommand::Level7`](crate::shard::command::ShardCommand), correcting attempts, clocks that a second source confirms, a
 /// company's time zone, rows of call logs that were not dialed, [allowances](crate::catalog::allowance), second factors, deleting users,
-/// closing tenants, FTC subscriptions, the addresses of clients in the audit log, and the meanings of values in layouts.
+/// closing tenants, FTC subscriptions, the addresses of clients in the audit log, the meanings of values in layouts, and
+/// lead lists in use.
 pub const LEVEL_7: u32 = 7;
 
 /// The release that a process runs. A process that reports none runs release 0.1.

@@ -20,7 +20,7 @@ pub const VIOLATIONS_SHARD: ShardId = ShardId(0);
 pub enum Topic {
     /// Opt-outs of the shard's numbers.
     OptOuts,
-    /// Calls that the gate denied, or would have denied without a gradual rollout.
+    /// Calls that the gate denied, or would have denied without a gradual rollout, and changes of lead lists.
     Violations,
     /// All changes of opt-outs and exemptions, for continuous backups. Kept from feature level 5.
     Changes,
@@ -52,6 +52,22 @@ pub enum FeedItem {
     Answers(TenantId, PhoneNumber),
     /// A violation, and the following ones that have the same tenant and result. Needs feature level 6.
     Violations(Violation, Vec<SimilarViolation>),
+    /// Numbers of a lead list in use may no longer be called. Needs feature level 7.
+    LeadsBlocked(LeadsBlocked),
+}
+
+/// What a check of a lead list in use found.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LeadsBlocked {
+    /// The event's ID.
+    pub id: RequestId,
+    pub tenant: TenantId,
+    /// The ID of the scrub's history record.
+    pub list: RequestId,
+    /// The count of numbers that became LISTED.
+    pub blocked: u64,
+    /// The count of numbers that became UNKNOWN.
+    pub unknown: u64,
 }
 
 /// The event ID, number, time and call ID that distinguish a [`Violation`] from an earlier one. A tuple is stored
@@ -145,7 +161,11 @@ impl FeedEntry {
         let count = |item: &FeedItem| match item {
             FeedItem::OptOuts(_, entries) | FeedItem::Changes(_, entries) => entries.len() as u64,
             FeedItem::Violations(_, others) => 1 + others.len() as u64,
-            FeedItem::Violation(_) | FeedItem::Dropped(..) | FeedItem::Job(..) | FeedItem::Answers(..) => 1,
+            FeedItem::Violation(_)
+            | FeedItem::Dropped(..)
+            | FeedItem::Job(..)
+            | FeedItem::Answers(..)
+            | FeedItem::LeadsBlocked(_) => 1,
         };
         self.items.iter().map(count).sum()
     }

@@ -45,6 +45,9 @@ pub enum JobKind {
     Untracked = 6,
     Reassigned = 7,
     Deactivations = 8,
+    /// The one record whose `receipt` describes a tenant's lead lists in use. Clients do not see it. Needs feature
+    /// level 7.
+    LeadLists = 9,
 }
 
 /// The description of a job. The API's `ImportRecord` documents the fields.
@@ -67,6 +70,9 @@ pub struct JobDetails {
     pub note_checksums: String,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub are_notes_read: bool,
+    /// From feature level 7, how many of the job's opt-outs were taken back. Not in the API.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub opt_outs_undone: Option<u64>,
 }
 
 /// Who undid a job, when and why.
@@ -133,6 +139,7 @@ impl JobKind {
             JobKind::Untracked => "untracked",
             JobKind::Reassigned => "reassigned",
             JobKind::Deactivations => "deactivations",
+            JobKind::LeadLists => "lead_lists",
         }
     }
 

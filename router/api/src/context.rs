@@ -12,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 use crate::Origin;
 
 /// The state of a router that belongs to no single service.
+#[derive(Clone)]
 pub struct Context {
     /// The shards and the catalog.
     pub cluster: SharedCluster,

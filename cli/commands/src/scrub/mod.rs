@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::checker::RouterChecker;
 use crate::args::ClientArgs;
+use crate::call::UserContext;
 use crate::layout::{LayoutFlags, saved_layouts};
 use crate::{connect, shutdown};
 
@@ -61,6 +62,9 @@ pub struct ScrubArgs {
     /// Add the column dnc_warnings, with what the consent and state rules policies found in each clean row.
     #[arg(long)]
     with_warnings: bool,
+    /// Mark the scrub as in use, so that dnc keeps checking its clean numbers. See `dnc leads`.
+    #[arg(long, conflicts_with_all = ["watch", "dry_run"])]
+    in_use: bool,
     /// Person or system that scrubs, for the receipt and the audit log. Default: your login name.
     #[arg(long, value_name = "NAME")]
     checked_by: Option<String>,
@@ -142,19 +146,39 @@ fn prepare_out_dir(out: &Path, input: &File, overwrite: bool) -> Result<()> {
 
 /// Scrubs one file into a directory that has no results yet.
 async fn scrub(scrub: Scrub, input: File, out: &Path, client: &Client, stop: &CancellationToken) -> Result<Receipt> {
-    let (out, stop, checker) = (out.to_owned(), stop.clone(), Arc::new(RouterChecker::new(client, &scrub)));
+    let (directory, is_in_use) = (out.to_owned(), scrub.keeps_clean_numbers);
+    let (stop, checker) = (stop.clone(), Arc::new(RouterChecker::new(client, &scrub)));
     let work = move || {
         let (handle, before) = (input.try_clone()?, input.metadata()?);
         let bar = super::bar::bytes(before.len());
-        let results = scrub.run(input, &out, checker, &stop, &mut |bytes| bar.set_position(bytes));
+        let results = scrub.run(input, &directory, checker, &stop, &mut |bytes| bar.set_position(bytes));
         bar.finish_and_clear();
         let after = handle.metadata()?;
         let is_unchanged = (after.len(), after.modified()?) == (before.len(), before.modified()?);
         ensure!(is_unchanged, "{} changed during the scrub; scrub it again when it is complete", scrub.file_name);
-        results?.publish(&out).with_context(|| format!("cannot write the results to {}", out.display()))
+        Ok(results?)
     };
-    let receipt: Receipt = tokio::task::spawn_blocking(work).await??;
-    let record = crate::upload::record(client, receipt.to_record()).await;
+    let mut results: ScrubResults = tokio::task::spawn_blocking(work).await??;
+    let record_scrub = async |receipt: &Receipt| crate::upload::record(client, receipt.to_record()).await;
+    let mut record = None;
+    // This comes before the results, so that no dialer gets a list that dnc does not watch.
+    if is_in_use && results.receipt.rows.clean > 0 {
+        let numbers = results.clean_numbers.take();
+        let numbers = numbers.context("a lead list in use can have 2,000,000 clean numbers; split the file")?;
+        let id = &record.insert(record_scrub(&results.receipt).await).import_id;
+        ensure!(!id.is_empty(), "the scrub has no history record, so it cannot be marked as in use; run it again");
+        let list = client.use_local_scrub(id, numbers.batches().map(Into::into).collect()).await;
+        let list = list.user_context("failed to mark the scrub as in use")?;
+        crate::output::note(crate::leads::describe(&list));
+        crate::leads::report_problems(&[list]);
+    }
+    let directory = out.to_owned();
+    let published = tokio::task::spawn_blocking(move || results.publish(&directory)).await?;
+    let receipt = published.with_context(|| format!("cannot write the results to {}", out.display()))?;
+    let record = match record {
+        Some(record) => record,
+        None => record_scrub(&receipt).await,
+    };
     crate::upload::print_notes(&record.diagnostics);
     if !record.import_id.is_empty() {
         crate::output::note(format_args!("to see this receipt again: dnc imports show {}", record.import_id));
@@ -178,6 +202,7 @@ impl ScrubArgs {
             },
             max_output_bytes: u64::MAX,
             max_tables: usize::MAX,
+            keeps_clean_numbers: self.in_use,
             verbatim: self.verbatim,
             checked_by: self.checked_by.clone().or_else(login).unwrap_or_else(|| "dnc".into()),
             brand: self.brand.clone(),

@@ -4,26 +4,30 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::Result;
-use dnc_scrub::{Preview, Receipt};
+use dnc_scrub::{BlockedRows, Preview, Receipt};
 
 use crate::args::OutputFormat;
 use crate::output::{self, thousands};
+use crate::upload::print_notes;
 
 pub fn print_receipt(receipt: &Receipt, out: &Path, format: OutputFormat) -> Result<()> {
     format.print(receipt, |receipt| print_receipt_text(receipt, out))?;
-    if let Some(advice) = &receipt.unknown_advice {
-        let (unknown, total) = (thousands(receipt.numbers_unknown), thousands(receipt.numbers_checked));
-        output::warning(format_args!(
-            "{unknown} of {total} numbers could not be verified (UNKNOWN). Main cause: {advice}"
-        ));
+    let [unknown, unverified, total] =
+        [receipt.numbers_unknown, receipt.numbers_unverified, receipt.numbers_checked].map(thousands);
+    match &receipt.unknown_advice {
+        Some(advice) if receipt.numbers_unverified > 0 => output::warning(format_args!(
+            "{unverified} of {total} numbers could not be verified (UNKNOWN). Main cause: {advice}"
+        )),
+        Some(advice) => {
+            output::note(format_args!("a policy blocks {unknown} of {total} numbers (UNKNOWN). Main cause: {advice}"));
+        }
+        None => {}
     }
     Ok(())
 }
 
 fn print_receipt_text(receipt: &Receipt, out: &Path) -> Result<()> {
     let nonzero = |count: u64| (count > 0).then(|| thousands(count));
-    let reasons = receipt.blocked_by_reason.iter().map(|(reason, count)| format!("{} {reason}", thousands(*count)));
-    let reasons = Some(reasons.collect::<Vec<_>>().join(", ")).filter(|reasons| !reasons.is_empty());
     let columns = receipt.tables.iter().map(|table| table.phone_columns.join(", "));
     let files = receipt.outputs.iter().map(|file| file.name.as_str()).chain(["receipt.html"]);
     let until =
@@ -33,8 +37,6 @@ fn print_receipt_text(receipt: &Receipt, out: &Path) -> Result<()> {
         ("clean", Some(thousands(receipt.rows.clean))),
         ("clean with warnings", nonzero(receipt.rows_with_warnings)),
         ("blocked", Some(thousands(receipt.rows.blocked))),
-        ("reasons", reasons),
-        ("blocked by", largest_counts(&receipt.blocked_by_list)),
         ("area codes not covered", largest_counts(&receipt.uncovered_area_codes)),
         ("numbers blanked", nonzero(receipt.numbers_blanked)),
         ("formulas escaped", nonzero(receipt.formulas_escaped)),
@@ -45,6 +47,10 @@ fn print_receipt_text(receipt: &Receipt, out: &Path) -> Result<()> {
         ("results", Some(format!("{}: {}", out.display(), files.collect::<Vec<_>>().join(", ")))),
     ];
     output::fields(fields.into_iter().filter_map(|(name, value)| Some((name, value?))))?;
+    if !receipt.blocked_rows.is_empty() {
+        let row = |blocked: &BlockedRows| [blocked.cause.label.clone(), thousands(blocked.rows)];
+        output::table(&["BLOCKED ROWS", "COUNT"], receipt.blocked_rows.iter().map(row))?;
+    }
     print_notes(&receipt.diagnostics);
     for warning in &receipt.warnings {
         output::warning(format_args!(
@@ -86,8 +92,4 @@ pub fn print_preview(preview: &Preview) -> Result<()> {
     }
     print_notes(&preview.diagnostics);
     output::line("dry run: nothing was checked")
-}
-
-fn print_notes(notes: &[dnc_diagnostic::Diagnostic]) {
-    notes.iter().map(crate::advice::render).for_each(|note| output::note(format_args!("note: {note}")));
 }

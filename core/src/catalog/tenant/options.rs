@@ -49,6 +49,9 @@ pub struct TenantOptions {
     /// This field and those below need feature level 7.
     #[serde(skip_serializing_if = "is_default")]
     pub ftc_subscription: FtcSubscription,
+    /// Whether the tenant has ever marked a scrub as in use.
+    #[serde(skip_serializing_if = "is_default")]
+    pub has_lead_lists: bool,
     /// A closed tenant is also suspended.
     #[serde(skip_serializing_if = "is_default")]
     pub is_closed: bool,

@@ -39,6 +39,7 @@ use std::time::Duration;
 
 use dnc_cluster::SharedCluster;
 use dnc_cluster::attempts::AttemptClient;
+use dnc_core::base::ids::TenantId;
 use dnc_core::catalog::access::ApiKey;
 
 use self::admission::{Admission, Connections};
@@ -127,7 +128,25 @@ impl Pipeline {
 
     /// Authenticates a request, charges it to its rate limits, and reserves an admission slot for it.
     pub fn admit(&self, head: RequestHead<'_>) -> Result<Ticket, Rejection> {
-        Ticket::issue(&self.0, head)
+        let session = self.0.authentication.authenticate(&head)?;
+        Ticket::issue(&self.0, head, session)
+    }
+
+    /// Admits the router's own scrub for a tenant. It needs no key, and uses the tenant's share of the limits.
+    pub fn admit_recheck(&self, tenant: TenantId) -> Result<Ticket, Rejection> {
+        let snapshot = self.0.cluster.snapshot();
+        let head = RequestHead {
+            api: Api::Recheck,
+            endpoint: Some(dnc_proto::endpoint::find("POST", "/api/v1/dnc/scrub").expect("scrubs are declared")),
+            peer: &PeerState::default(),
+            forwarded_for: None,
+            credential: None,
+            tenant: Some(snapshot.catalog.tenants.get(&tenant).ok_or(TenantError::NotFound)?.name.as_bytes()),
+            request_id: "recheck",
+            timeout: None,
+            omit: None,
+        };
+        Ticket::issue(&self.0, head, None)
     }
 
     /// The audit log that this pipeline writes to.

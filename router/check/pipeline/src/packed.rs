@@ -4,6 +4,8 @@
 
 use std::collections::HashMap;
 
+use dnc_clock::utc_date;
+use dnc_core::catalog::view::View;
 use dnc_core::number::NumberError;
 use dnc_core::policy::{PolicyMode, PolicySettings};
 use dnc_core::verdict::{Evaluation, Verdict};
@@ -32,8 +34,9 @@ pub fn packed_response(
     let verdicts: Vec<u8> =
         distinct.iter().map(|result| verdict_byte(response::packed_verdict(result.verdict()))).collect();
     let weight = if omit_ids { distinct.len() } else { result.evaluations.weight() };
-    let (answers, answer_indices) =
-        offload_if_many(weight, || answers(&result.evaluations, context.call_later, omit_ids));
+    let snapshot = context.call_later.then(|| context.stages().cluster.snapshot());
+    let scrub_view = snapshot.as_ref().map(|snapshot| &*snapshot.view);
+    let (answers, answer_indices) = offload_if_many(weight, || answers(&result.evaluations, scrub_view, omit_ids));
     let mut response = v1::PackedCheckResponse {
         verdicts: Vec::with_capacity(count),
         has_warnings: context.call_later,
@@ -83,13 +86,16 @@ fn enforces_policy(context: &RequestContext) -> bool {
 }
 
 /// Returns the distinct results, and each number's index among them. There are no indices if the verdict identifies the
-/// result. Evaluations that differ only in their state can have the same result.
-fn answers(evaluations: &Evaluations, with_warnings: bool, omit_ids: bool) -> (PreparedPackedResponse, Vec<u32>) {
+/// result. Evaluations that differ only in their state can have the same result. With `scrub_view`, results have the
+/// fields for later calls.
+fn answers(evaluations: &Evaluations, scrub_view: Option<&View>, omit_ids: bool) -> (PreparedPackedResponse, Vec<u32>) {
     let (distinct, has_own) =
         (evaluations.distinct(), |index: usize| !omit_ids && evaluations.distinct()[index].has_id());
-    let warnings = Vec::from_iter(distinct.iter().enumerate().filter(|_| with_warnings).map(|(index, shared)| {
+    let warnings = Vec::from_iter(distinct.iter().enumerate().map_while(|(index, shared)| {
+        let expiring_registry = expiring_registry(shared.evaluation(), scrub_view?);
         let consent = evaluations.policies().consent(index).map(|consent| consent.message());
-        v1::PackedAnswer { warnings: warnings(shared.evaluation(), consent), ..Default::default() }.encode_to_vec()
+        let warnings = warnings(shared.evaluation(), consent);
+        Some(v1::PackedAnswer { warnings, expiring_registry, ..Default::default() }.encode_to_vec())
     }));
     let parts = |index: usize| (distinct[index].packed(), warnings.get(index).map_or(&[][..], Vec::as_slice));
     let length = |index: usize| parts(index).0.bytes.len() + parts(index).1.len();
@@ -124,21 +130,34 @@ fn answers(evaluations: &Evaluations, with_warnings: bool, omit_ids: bool) -> (P
     (answers, indices)
 }
 
+/// The registry whose list becomes too old when a CLEAR ends, or an empty name if something else ends it.
+fn expiring_registry(evaluation: &Evaluation, view: &View) -> Option<String> {
+    let until_ms = evaluation.valid_until_ms?;
+    let (last_day, first_expired_day) = (utc_date(until_ms.saturating_sub(1)), utc_date(until_ms));
+    let expiring = evaluation.evidence.iter().find_map(|evidence| {
+        let registry = view.registries.iter().find(|registry| registry.name == evidence.registry)?;
+        let list_date = evidence.source.as_ref()?.list_date;
+        (last_day < first_expired_day && registry.age_limit.days_left(list_date, last_day) == 0)
+            .then_some(&registry.name)
+    });
+    Some(expiring.cloned().unwrap_or_default())
+}
+
 fn warnings(evaluation: &Evaluation, consent: Option<&v1::ConsentCheck>) -> Vec<Diagnostic> {
     let consent = consent.filter(|consent| !consent.allowed && evaluation.verdict.before_policies() == Verdict::Clear);
     let consent = consent.map(|v1::ConsentCheck { required, rule, technology, .. }| match technology.as_str() {
         // Reference: The kind of call is not stated, and it may need consent that is not on record.
-        "" => reason!("no_consent_if_automated").message(format!(
+        "" => reason!("no_consent_if_automated").warning(format!(
             "the kind of call is not stated, and it may need {required} consent, which is not on record ({rule})"
         )),
         _ => {
             // Reference: The consent that this kind of call needs is not on record.
-            reason!("no_consent").message(format!("the call needs {required} consent, which is not on record ({rule})"))
+            reason!("no_consent").warning(format!("the call needs {required} consent, which is not on record ({rule})"))
         }
     });
     let attempts = evaluation.attempts.iter().filter(|result| result.denial.is_some());
     // Reference: The number has reached a limit on call attempts, or its count is not known.
-    let attempts = attempts.map(|result| reason!("attempt_limit").message(result.to_string()));
+    let attempts = attempts.map(|result| reason!("attempt_limit").warning(result.to_string()));
     evaluation.state_rules.iter().flat_map(|result| result.findings.clone()).chain(consent).chain(attempts).collect()
 }
 

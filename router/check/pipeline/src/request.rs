@@ -35,6 +35,8 @@ pub enum Api {
     Sip,
     /// The Redis protocol.
     Resp,
+    /// No request: the router itself checks a lead list again.
+    Recheck,
 }
 
 /// The headers of a request, in any API. Byte fields are exactly as the client sent them.
@@ -137,6 +139,7 @@ impl Api {
             Api::Vapi => "vapi",
             Api::Sip => "sip",
             Api::Resp => "resp",
+            Api::Recheck => "recheck",
         }
     }
 }

@@ -72,8 +72,11 @@ impl TicketWatch {
 // === impl Ticket ===
 
 impl Ticket {
-    pub(crate) fn issue(stages: &Arc<Stages>, head: RequestHead<'_>) -> Result<Self, Rejection> {
-        let session = stages.authentication.authenticate(&head)?;
+    pub(crate) fn issue(
+        stages: &Arc<Stages>,
+        head: RequestHead<'_>,
+        session: Option<Session>,
+    ) -> Result<Self, Rejection> {
         let (snapshot, endpoint) = (stages.cluster.snapshot(), head.endpoint.unwrap_or(&NO_HANDLER));
         let is_ambiguous =
             session.is_none() && head.tenant.is_none() && endpoint.takes_tenant && snapshot.catalog.tenants.len() > 1;

@@ -163,6 +163,7 @@ pub fn evaluation_to_proto(evaluation: &Evaluation) -> v1::PackedAnswer {
         notes: dnc_diagnostic::messages(&evaluation.notes),
         diagnostics: evaluation.notes.clone(),
         valid_until: evaluation.valid_until_ms.and_then(millis_to_proto),
+        expiring_registry: None,
         warnings: Vec::new(),
     }
 }

@@ -12,7 +12,7 @@ use dnc_core::catalog::Catalog;
 use dnc_core::number::PhoneNumber;
 use dnc_core::optouts::suppression::Origin;
 use dnc_core::registry::{ExpiryNotice, Registry, RegistryKind, SyncOutcome, SyncRecord};
-use dnc_core::shard::feed::{FeedEntry, FeedItem, OptOutChange, OptOutState, Violation};
+use dnc_core::shard::feed::{FeedEntry, FeedItem, LeadsBlocked, OptOutChange, OptOutState, Violation};
 use dnc_core::verdict::{Evaluation, Verdict};
 use dnc_optouts::suppress::{self, format_scope};
 use dnc_proto::v1;
@@ -42,6 +42,7 @@ pub fn entry_events(entry: FeedEntry, catalog: &Catalog) -> Vec<Event> {
                     violation_event(Violation { id, number, at_ms, call_id, ..first.clone() }, catalog)
                 }));
             }
+            FeedItem::LeadsBlocked(change) => events.push(leads_event(&change, entry.at_ms)),
             FeedItem::Dropped(tenant, count) => {
                 let data = json!({ "of": "violations", "cause": "dropped", "count": count });
                 let (kind, severity, at_ms) = (EventKind::Gap, Severity::Medium, entry.at_ms);
@@ -55,6 +56,18 @@ pub fn entry_events(entry: FeedEntry, catalog: &Catalog) -> Vec<Event> {
         }
     }
     events
+}
+
+fn leads_event(change: &LeadsBlocked, at_ms: u64) -> Event {
+    let details = EventDetails {
+        kind: EventKind::LeadsBlocked,
+        tenant: Some(change.tenant),
+        severity: if change.blocked > 0 { Severity::High } else { Severity::Medium },
+        providers: Vec::new(),
+        at_ms,
+        data: json!({ "list": change.list.to_string(), "blocked": change.blocked, "unknown": change.unknown }),
+    };
+    Event { details: Arc::new(details), number: None, key: change.id.0 }
 }
 
 fn opt_out_details(change: &OptOutChange, at_ms: u64, catalog: &Catalog) -> EventDetails {

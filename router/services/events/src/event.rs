@@ -23,6 +23,7 @@ pub enum EventKind {
     ProviderStatus,
     ListExpiring,
     ReviewNeeded,
+    LeadsBlocked,
     /// Some events were lost. Sent regardless of the subscriber's filter.
     Gap,
     /// A control event of the stream itself, or a webhook test, with its CloudEvents type.
@@ -102,7 +103,7 @@ struct Data<'a> {
 
 impl EventKind {
     /// The types that a filter can request.
-    pub const ALL: [EventKind; 8] = [
+    pub const ALL: [EventKind; 9] = [
         EventKind::OptOutAdded,
         EventKind::OptOutRemoved,
         EventKind::Check,
@@ -111,6 +112,7 @@ impl EventKind {
         EventKind::ProviderStatus,
         EventKind::ListExpiring,
         EventKind::ReviewNeeded,
+        EventKind::LeadsBlocked,
     ];
 
     pub fn as_str(self) -> &'static str {
@@ -123,6 +125,7 @@ impl EventKind {
             EventKind::ProviderStatus => "dnc.provider.status",
             EventKind::ListExpiring => "dnc.list.expiring",
             EventKind::ReviewNeeded => "dnc.review.needed",
+            EventKind::LeadsBlocked => "dnc.leads.blocked",
             EventKind::Gap => "dnc.stream.gap",
             EventKind::Control(name) => name,
         }

@@ -63,7 +63,9 @@ impl Feed {
                 .into_iter()
                 .any(|kind| filter.wants(kind)),
             Feed::Shard(_, Topic::Changes) => false,
-            Feed::Shard(_, Topic::Violations) => filter.wants(EventKind::Violation),
+            Feed::Shard(_, Topic::Violations) => {
+                filter.wants(EventKind::Violation) || filter.wants(EventKind::LeadsBlocked)
+            }
             Feed::Shard(_, Topic::OptOuts) => {
                 [EventKind::OptOutAdded, EventKind::OptOutRemoved, EventKind::ReviewNeeded]
                     .into_iter()

@@ -7,6 +7,7 @@
 mod api;
 mod completed;
 mod error;
+mod lead_lists;
 mod messages;
 mod notes;
 mod preview;
@@ -34,7 +35,7 @@ pub use self::api::{HistoryApi, require_write};
 pub use self::completed::{CompletedJob, RECORD_TIMEOUT, record_completed};
 pub use self::error::{Error, rejection_kind};
 pub use self::messages::undo_result;
-pub use self::records::{STORED_SCRUB_SOURCE, entry_namespace};
+pub use self::records::{RECHECK_SOURCE, STORED_SCRUB_SOURCE, entry_namespace};
 pub use self::removals::FileHistory;
 pub use self::undo::check_reason;
 
@@ -128,6 +129,7 @@ fn retention_start_ms(catalog: &Catalog, job: &Job, now_ms: u64) -> u64 {
     let days = match job.kind {
         JobKind::Scrub => policy.keep_checks,
         JobKind::Calls => policy.keep_calls,
+        JobKind::LeadLists => return 0,
         JobKind::OptOuts | JobKind::Removals | JobKind::List | JobKind::Reassigned | JobKind::Deactivations => {
             policy.keep_changes
         }

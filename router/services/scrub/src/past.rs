@@ -52,18 +52,23 @@ impl ScrubRecorder {
             let spool = directory.clone();
             let (zip, returned) = run_blocking(move || Ok((results.zip(&spool), results))).await?;
             results = returned;
+            let clean_numbers = results.clean_numbers.take();
             let put = async move {
                 if id.is_empty() {
                     return Err(StoreError::NotKept("it has no history record"));
                 }
                 let (zip, generation) = (zip?, generation?);
-                store.put(tenant, &id, &generation, zip.try_clone()?).await.map(|()| zip)
+                store.put(tenant, &id, &generation, zip.try_clone()?).await?;
+                if let Some(numbers) = clean_numbers {
+                    store.put_clean_numbers(tenant, &id, &generation, numbers).await?;
+                }
+                Ok(zip)
             };
             match timeout(STORE_TIMEOUT, put).await.unwrap_or(Err(TIMED_OUT)) {
                 Ok(zip) => return Ok((results, Some(zip))),
                 Err(error) => {
                     tracing::warn!(%error, "scrub results were not stored");
-                    warnings.push(reason!("results_not_kept").message(format!("save these results now: {error}")));
+                    warnings.push(reason!("results_not_kept").warning(format!("save these results now: {error}")));
                 }
             }
         }
@@ -77,7 +82,7 @@ impl ScrubRecorder {
 impl ScrubApi {
     /// The stored zip of one of the tenant's history records.
     pub(crate) async fn stored_results(&self, call: &Call, tenant: TenantId, id: &str) -> Result<Chunks> {
-        let store = self.results.as_ref().ok_or(StoreError::NotKept("scrub_results.location is not set"))?;
+        let store = self.results.as_ref().ok_or(StoreError::OFF)?;
         let job = History::new(call.cluster.clone(), call.settings.write_timeout).get(tenant, id).await?;
         Ok(store.get(tenant, &job.id.to_string(), dnc_clock::now_ms()).await?)
     }

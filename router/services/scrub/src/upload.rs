@@ -11,14 +11,13 @@ use dnc_api::layouts::{FileHeader, name_and_options};
 use dnc_api::upload::{self, SpooledFile};
 use dnc_api::{Call, Result};
 use dnc_cluster::shares::Permit;
-use dnc_core::base::failure::{Failure, InvalidField};
-use dnc_pipeline::CallDetails;
+use dnc_core::base::failure::InvalidField;
 use dnc_proto::v1;
-use dnc_scrub::{CheckError, Checker, Preview, Scrub, ScrubMode, ScrubResults};
-use futures::future::BoxFuture;
-use futures::{FutureExt, Stream};
+use dnc_scrub::{Preview, Scrub, ScrubMode, ScrubResults};
+use futures::Stream;
 use prost::bytes::Bytes;
 
+use crate::checker::PipelineChecker;
 use crate::past::ScrubRecorder;
 use crate::store::ResultStore;
 
@@ -42,11 +41,6 @@ pub struct ScrubOutput<T> {
     pub slot: Permit,
 }
 
-struct PipelineChecker {
-    ticket: dnc_pipeline::Ticket,
-    details: CallDetails,
-}
-
 impl Upload {
     /// Validates the header, acquires a concurrency slot, and spools the file to disk.
     pub async fn receive(
@@ -57,17 +51,9 @@ impl Upload {
     ) -> Result<Self> {
         let (file_name, read_options) = name_and_options(call, header.reading()).await?;
         let mut scrub = parse_header(header, file_name, read_options)?;
-        let Scrub { id, checked_by, brand, campaign, call: options, with_hours, .. } = scrub.clone();
-        let details = CallDetails {
-            call_id: id,
-            checked_by,
-            brand,
-            campaign,
-            options: Some(options),
-            call_later: true,
-            with_hours,
-        };
-        let context = call.ticket.context(details.clone())?;
+        scrub.keeps_clean_numbers = store.is_some();
+        let checker = PipelineChecker::new(call.ticket.clone(), &scrub);
+        let context = checker.context()?;
         scrub.checked_by = match (scrub.checked_by.as_str(), context.audit_ids().key) {
             (name, "") | ("", name) => name.into(),
             (name, key) => format!("{name} ({key})"),
@@ -75,7 +61,6 @@ impl Upload {
         let key_name = Arc::from(context.audit_ids().key);
         let recorder = ScrubRecorder::start(call, key_name, store).await?;
         let file = upload::spool(call, chunks).await?;
-        let checker = PipelineChecker { ticket: call.ticket.clone(), details };
         Ok(Self { router: Arc::clone(&call.context), scrub, checker, file, recorder })
     }
 
@@ -154,30 +139,8 @@ fn parse_header(
         call: options.unwrap_or_default(),
         with_hours,
         with_warnings: header.with_warnings,
+        keeps_clean_numbers: false,
         max_output_bytes: 0,
         max_tables: MAX_TABLES,
     })
-}
-
-impl Checker for PipelineChecker {
-    fn check(
-        &self,
-        numbers: Vec<u64>,
-        reason: dnc_scrub::CheckReason,
-    ) -> BoxFuture<'_, std::result::Result<v1::PackedCheckResponse, CheckError>> {
-        let options = self.details.options.clone().map(|options| reason.options(options));
-        let check = async move {
-            let context = self.ticket.context(CallDetails { options, ..self.details.clone() })?;
-            let context = context.with_call_id_suffix(reason.id_suffix());
-            let result = context.check_scrub_batch(&numbers).await?;
-            let response = dnc_pipeline::packed_response(&context, numbers.len(), &result, /* omit_ids */ true);
-            Ok(response.into_message().expect("this process encoded it"))
-        };
-        let convert = |error: dnc_pipeline::Rejection| CheckError {
-            kind: error.kind(),
-            message: error.to_string(),
-            retry_after: error.retry_after(),
-        };
-        check.map(move |result| result.map_err(convert)).boxed()
-    }
 }

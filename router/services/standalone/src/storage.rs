@@ -30,6 +30,13 @@ impl ServerDir {
         self.state().storage.unwrap_or_else(local)
     }
 
+    /// Creates the directory for scrub results, and returns its URL. It is not in the backup location, where an erasure
+    /// could leave old versions behind.
+    pub fn scrub_location(&self) -> std::io::Result<String> {
+        let path = self.cluster_path().join("scrubs");
+        std::fs::create_dir_all(&path).map(|()| to_url(&path.to_string_lossy()))
+    }
+
     pub async fn storage(&self) -> v1::ServerStorage {
         let (state, location, observed) = (self.state(), self.access().url, self.observations());
         // A backup that is being written when the disk goes away creates its directories again, but never the archive's.

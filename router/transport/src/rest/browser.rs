@@ -47,6 +47,7 @@ pub fn with_cors(app: Router, allowed: &[Origin]) -> Router {
                 super::check::VERDICT_HEADER,
                 "dnc-until",
                 "dnc-next-allowed",
+                "dnc-download-id",
                 TENANT_KEY,
                 TENANT_DEFAULTED_KEY,
             ]

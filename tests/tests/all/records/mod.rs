@@ -4,6 +4,7 @@ pub mod bad_input;
 pub mod bulk_writes;
 pub mod erase;
 pub mod history;
+pub mod lead_lists;
 pub mod opt_outs;
 pub mod reassigned;
 pub mod removals;

@@ -3,9 +3,11 @@
 import { call } from '../../api.js';
 import { download, save } from '../../files.js';
 import { capitalized, count, time, words } from '../../format.js';
-import { button, cardWith, hint, html, note, outcome, row, shown, table } from '../../ui.js';
+import { plain } from '../../notes.js';
+import { button, cardWith, hint, html, outcome, shown, table } from '../../ui.js';
 import { filtersOf } from '../../upload/choices.js';
 import { summary } from '../scrub/summary.js';
+import { marking, RECHECK_SOURCE, STORED_SOURCE } from '../scrub/use.js';
 
 /** @param {Api.ImportRecord} record */
 export const nameOf = (record) => record.file_name || 'an unnamed file';
@@ -44,7 +46,7 @@ function facts(it) {
     Started: time(it.started_at),
     Finished: it.finished_at ? time(it.finished_at) : 'Still running, or interrupted',
     By: [...new Set([it.author, it.key])].filter(Boolean).join(', signed in as '),
-    Source: `${it.source}${it.replace ? ' (withdrew its exemptions that were not in the file)' : ''}`,
+    Source: `${it.kind === 'scrub' ? '' : it.source}${it.replace ? ' (withdrew its exemptions that were not in the file)' : ''}`,
     Counts: countsOf(it),
     'Saved layout': it.layout_name,
     'Checksum (SHA-256)': it.sha256 && html`<code>${it.sha256}</code>`,
@@ -66,20 +68,31 @@ export function recordDetails(page) {
   const saving = page.task((signal, /** @type {string} */ name, /** @type {string} */ id) =>
     download(name, 'GET /api/v1/dnc/history/{id}/results', { path: { id }, signal }),
   );
+  const inUse = marking(page);
   const close = () => record.clear();
 
   /** @param {Api.ImportRecord} it */
-  function scrub({ receipt, file_name: name, import_id: id }) {
+  function scrub({ receipt: json = '', file_name: name, import_id: id, source }) {
     const prefix = name.replace(/\.[^.]*$/, '') || id;
-    return [
-      note('warn', 'These results do not cover opt-outs since the scrub. Scrub the file again before you dial it.'),
-      stored(receipt, (receipt) => summary({ receipt, isUnfiltered: false })),
-      row(
-        button('Download the results', () => saving.run(`${prefix}-scrub.zip`, id)),
-        receipt ? button('Download the receipt', () => save(`${prefix}-receipt.json`, receipt)) : '',
-      ),
-      outcome(saving),
-    ];
+    /** @param {ScrubReceipt} receipt */
+    const actions = (receipt) => ({
+      main:
+        source === STORED_SOURCE
+          ? [
+              button('Download the results', () => saving.run(`${prefix}-scrub.zip`, id)),
+              receipt.rows.clean ? inUse.button(id) : '',
+            ]
+          : '',
+      outcome: [
+        hint(
+          source !== RECHECK_SOURCE && 'People may have opted out since. Before you dial these rows, scrub them again.',
+        ),
+        outcome(saving, plain),
+        inUse.view(),
+      ],
+      more: button('Download the receipt', () => save(`${prefix}-receipt.json`, json)),
+    });
+    return stored(json, (receipt) => summary({ receipt, isUnfiltered: false }, actions(receipt)));
   }
 
   /** @param {Api.ImportRecord} it */
@@ -97,6 +110,7 @@ export function recordDetails(page) {
     /** @param {string} id */
     async open(id) {
       saving.clear();
+      inUse.clear();
       await record.run(id);
       document.getElementById('record')?.focus();
     },

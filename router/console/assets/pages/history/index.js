@@ -6,6 +6,7 @@ import { time } from '../../format.js';
 import { badge, button, card, empty, form, hint, html, row, shown, table } from '../../ui.js';
 import { mayUndo, undoImport } from '../../undo.js';
 import { menu } from '../../upload/controls.js';
+import { RECHECK_SOURCE } from '../scrub/use.js';
 import { countsOf, nameOf, recordDetails } from './details.js';
 
 /** @type {Record<string, string>} */
@@ -19,6 +20,10 @@ const KINDS = {
   list: 'DNC list',
   scrub: 'Scrub',
 };
+
+/** @param {Api.ImportRecord} it */
+const kindOf = ({ kind, source }) =>
+  kind === 'scrub' && source === RECHECK_SOURCE ? 'Check of a list in use' : (KINDS[kind] ?? kind);
 
 /** @type {Record<string, [Tone, string]>} */
 const STATES = {
@@ -58,7 +63,7 @@ export default function history(page) {
       'Imports and scrubs',
       records,
       {
-        File: (it) => [html`<b>${nameOf(it)}</b>`, hint(KINDS[it.kind] ?? it.kind)],
+        File: (it) => [html`<b>${nameOf(it)}</b>`, hint(kindOf(it))],
         When: (it) => [time(it.started_at), hint((it.author || it.key) && `by ${it.author || it.key}`)],
         Result: (it) => [
           it.counts.some(({ name }) => name.startsWith('would_be_'))

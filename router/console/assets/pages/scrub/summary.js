@@ -1,10 +1,21 @@
 // The receipt of a scrub, in a call center's words.
 
-import { is } from '../../advice.js';
+import { is, notesOf } from '../../advice.js';
 import { call } from '../../api.js';
-import { capitalized, count, listed, some, time } from '../../format.js';
-import { hint, html, link, note, table, tiles } from '../../ui.js';
+import { count, listed, some, time } from '../../format.js';
+import { isWarning, noteOf } from '../../notes.js';
+import { folded, hint, html, link, note, row, table } from '../../ui.js';
 import { FAULTS, listName, reasonText, sentence, stateFinding } from '../../words.js';
+
+/** The reasons that make a scrub worth repeating. Leads outside of the purchased area codes are routine. */
+const OUTAGES = ['stale', 'unavailable', 'restored'];
+
+/** The page that could unblock the rows of a reason. @type {Record<string, [text: string, path: string]>} */
+const FIXES = {
+  not_covered: ['Go to DNC lists', '#/lists'],
+  state_list_not_checked: ['See what to buy', '#/lists/buy'],
+  no_consent: ['Import consents', '#/exemptions/import'],
+};
 
 /** Whether consent is not checked at all, so that a receipt cannot warn about it. @param {AbortSignal} signal */
 export const skipsConsent = async (signal) => (await call('GET /api/v1/dnc/policies', { signal })).consent === 'off';
@@ -12,13 +23,6 @@ export const skipsConsent = async (signal) => (await call('GET /api/v1/dnc/polic
 /** The main cause of UNKNOWN, and the page that fixes it. @param {Diagnostic} cause */
 function remedy(cause) {
   const text = sentence(cause.message);
-  if (is(cause, 'no_consent'))
-    return [
-      text,
-      " Import your consents, or name the calls' brand or technology. ",
-      link('Go to Exemptions', '#/exemptions'),
-    ];
-  if (is(cause, 'state_list_not_checked')) return [text, ' ', link('Go to DNC lists', '#/lists')];
   if (is(cause, 'restore_unconfirmed'))
     return [text, ' Re-enter the later opt-outs, then confirm the restore. ', link('Go to Backups', '#/backups')];
   if (!is(cause, 'list_missing')) return [text, ' ', link('See what needs attention', '#/')];
@@ -28,29 +32,42 @@ function remedy(cause) {
   return [isPlain ? `The ${listName({ registry })} ${FAULTS[fault]}.` : text, ' ', link('Go to DNC lists', '#/lists')];
 }
 
-/** @param {{ receipt: ScrubReceipt, isUnfiltered: boolean }} result */
-export function summary({ receipt, isUnfiltered }) {
-  const { rows, numbers_unknown: unknown, numbers_blanked: blanked, formulas_escaped: escaped } = receipt;
-  const reasons = Object.entries(receipt.blocked_by_reason).sort((a, b) => b[1] - a[1]);
-  const lists = Object.entries(receipt.blocked_by_list ?? {}).sort((a, b) => b[1] - a[1]);
-  const uncovered = Object.entries(receipt.uncovered_area_codes ?? {})
-    .sort((a, b) => b[1] - a[1])
-    .map(([area, many]) => `${area} (${some(many, 'number')})`);
-  const checked = new Set(receipt.tables.flatMap((it) => it.phone_columns));
-  const { warnings = [] } = receipt;
-  const has = (/** @type {string[]} */ ...codes) => warnings.some((it) => codes.includes(it.finding.code));
-  const validity = receipt.valid_until
-    ? ['Valid until ', time(receipt.valid_until), '.']
-    : 'No expiration date was reported.';
+/** A receipt of release 0.4 has only reasons. @param {ScrubReceipt} receipt @returns {BlockedRows[]} */
+const blockedRows = (receipt) =>
+  receipt.blocked_rows ??
+  Object.entries(receipt.blocked_by_reason)
+    .map(([reason, rows]) => ({ label: reasonText(reason), reason, rows }))
+    .sort((a, b) => b.rows - a.rows);
+
+/** Every row of the file is in one row of this table. @param {ScrubReceipt} receipt */
+function results(receipt) {
+  const { clean, total } = receipt.rows;
+  /** @param {BlockedRows} it */
+  const bar = ({ reason, rows }) =>
+    html`<svg class="share ${reason}" viewBox="0 0 100 1" preserveAspectRatio="none" aria-hidden="true">
+      <rect width=${rows ? Math.max(1, (100 * rows) / total) : 0} height="1"></rect></svg>`;
+  const all = [{ label: 'Clean', reason: 'clean', rows: clean }, ...blockedRows(receipt)];
+  return table('Rows by result', total ? all : [], {
+    Result: ({ label, reason }) => [label, ' ', reason in FIXES ? link(...FIXES[reason]) : ''],
+    Rows: (it) => count(it.rows),
+    Share: (it) => html`<span class="figure">${((100 * it.rows) / total).toFixed(1)}%</span>${bar(it)}`,
+  });
+}
+
+/** The risks that need a decision. @param {ScrubReceipt} receipt @param {boolean} isUnfiltered */
+function risks(receipt, isUnfiltered) {
+  const has = (/** @type {string[]} */ ...codes) => receipt.warnings?.some((it) => codes.includes(it.finding.code));
+  const unverified = blockedRows(receipt)
+    .filter((it) => OUTAGES.includes(it.reason))
+    .reduce((sum, it) => sum + it.rows, 0);
   return [
-    unknown
+    unverified
       ? note(
           'warn',
-          html`<b>Do not call ${some(unknown, 'number')} that could not be verified (UNKNOWN).</b><p>${remedy(receipt.unknown_cause ?? { message: receipt.unknown_advice ?? '' })}</p>`,
+          html`<b>${some(unverified, 'row')} could not be verified. Scrub again once this is fixed.</b>
+            <p>${remedy(receipt.unknown_cause ?? { message: receipt.unknown_advice ?? '' })}</p>`,
         )
       : '',
-    uncovered.length ? note('warn', `Area codes that had no list: ${listed(uncovered, 30)}.`) : '',
-    rows.clean ? '' : note('warn', 'No row is clean, so there is nothing to dial.'),
     isUnfiltered || has('no_consent', 'no_consent_if_automated')
       ? note(
           'warn',
@@ -66,27 +83,57 @@ export function summary({ receipt, isUnfiltered }) {
             call”, and scrub again. ${link('Change the state rule setting', '#/hours')}</p>`,
         )
       : '',
-    tiles({ 'Clean rows': count(rows.clean), 'Blocked rows': count(rows.blocked), 'Total rows': count(rows.total) }),
-    table('Clean rows with a warning', warnings, {
-      Warning: (it) => stateFinding(it.finding),
-      'Clean rows': (it) => count(it.rows),
-    }),
-    table('Blocked rows by reason', reasons, {
-      Reason: ([reason]) => reasonText(reason),
-      Rows: ([, many]) => count(many),
-    }),
-    table('Blocked rows by list', lists, {
-      List: ([name]) => capitalized(name.replace(/^(\S+) list$/, (_, registry) => listName({ registry }))),
-      Rows: ([, many]) => count(many),
-    }),
-    rows.excluded ? hint(`The file's own columns excluded ${some(rows.excluded, 'row')} (EXCLUDED).`) : '',
-    note('info', html`<b>${validity}</b> ${sentence(receipt.valid_until_reason ?? '')} ${receipt.limits}`),
     receipt.mode === 'annotate'
       ? note('warn', 'The annotated file includes the blocked rows. Do not dial it as is.')
       : '',
-    blanked ? hint(`Blanked ${some(blanked, 'blocked number')} in clean rows.`) : '',
-    escaped ? hint(`Added an apostrophe to ${some(escaped, 'cell')} that a spreadsheet would run as a formula.`) : '',
-    [...new Set(receipt.notes)].map((it) => hint(sentence(it))),
-    hint(`Checked ${[...checked].join(', ')} in ${receipt.input.name}.`),
+    notesOf(receipt)
+      .filter(isWarning)
+      .map((it) => noteOf(it)),
+  ];
+}
+
+/** @param {ScrubReceipt} receipt */
+function details(receipt) {
+  const { numbers_blanked: blanked, formulas_escaped: escaped } = receipt;
+  const uncovered = Object.entries(receipt.uncovered_area_codes ?? {})
+    .sort((a, b) => b[1] - a[1])
+    .map(([area, many]) => `${area} (${some(many, 'number')})`);
+  const checked = [...new Set(receipt.tables.flatMap((it) => it.phone_columns))];
+  return [
+    table('Clean rows with a warning', receipt.warnings ?? [], {
+      Warning: (it) => stateFinding(it.finding),
+      'Clean rows': (it) => count(it.rows),
+    }),
+    hint(uncovered.length && `Area codes that had no list: ${listed(uncovered, 30)}.`),
+    hint(blanked && `Blanked ${some(blanked, 'blocked number')} in clean rows.`),
+    hint(escaped && `Added an apostrophe to ${some(escaped, 'cell')} that a spreadsheet would run as a formula.`),
+    hint(checked.length && `Checked ${checked.join(', ')} in ${receipt.input.name}.`),
+    notesOf(receipt)
+      .filter((it) => !isWarning(it))
+      .map((it) => noteOf(it)),
+    hint(receipt.limits),
+  ];
+}
+
+/**
+ * The clean count and its actions come first.
+ * @param {{ receipt: ScrubReceipt, isUnfiltered: boolean }} result
+ * @param {{ main: unknown, outcome: unknown, more: unknown }} actions `more` is folded
+ */
+export function summary({ receipt, isUnfiltered }, actions) {
+  const { rows, valid_until: until, valid_until_reason: reason } = receipt;
+  return [
+    html`<div class="headline"><p><b>${some(rows.clean, 'clean row')}</b> of ${count(rows.total)}</p>${row(actions.main)}</div>`,
+    actions.outcome,
+    risks(receipt, isUnfiltered),
+    results(receipt),
+    rows.clean
+      ? hint([
+          until ? ['Valid until ', time(until), '. '] : '',
+          sentence(reason ?? ''),
+          ' Later opt-outs are not covered.',
+        ])
+      : '',
+    folded('Details and other files', row(actions.more), details(receipt)),
   ];
 }

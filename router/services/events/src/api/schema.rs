@@ -18,7 +18,8 @@ pub struct CloudEvent {
     /// `/dnc/tenants/NAME`.
     source: String,
     /// `dnc.number.suppressed`, `dnc.number.released`, `dnc.review.needed`, `dnc.list.synced`, `dnc.list.expiring`,
-    /// `dnc.provider.status`, `dnc.compliance.violation`, `dnc.check.performed`, `dnc.webhook.test`, or `dnc.stream.` and a word.
+    /// `dnc.provider.status`, `dnc.compliance.violation`, `dnc.check.performed`, `dnc.leads.blocked`,
+    /// `dnc.webhook.test`, or `dnc.stream.` and a word.
     r#type: String,
     /// When it happened.
     #[schema(format = DateTime)]

@@ -11,7 +11,6 @@ use std::sync::Arc;
 use dnc_api::grpc::Methods;
 use dnc_api::rest::Routes;
 use dnc_api::{Context, Service, Task};
-use dnc_core::base::ids::TenantId;
 use futures::future::BoxFuture;
 
 use self::bulk::BulkOutcome;
@@ -36,8 +35,12 @@ pub struct OptOutsApi {
 
 /// Files outside the shards that can contain any phone number.
 pub trait ErasableFiles: Send + Sync {
-    /// Deletes all of a tenant's files, and returns their count. A dry run only counts them.
-    fn erase(&self, tenant: TenantId, dry_run: bool) -> BoxFuture<'_, dnc_api::Result<u32>>;
+    /// Erases the response's number, unless it is a dry run, and adds what was erased and what remains.
+    fn erase<'a>(
+        &'a self,
+        call: &'a dnc_api::Call,
+        response: &'a mut dnc_proto::v1::EraseNumberResponse,
+    ) -> BoxFuture<'a, dnc_api::Result<()>>;
 }
 
 impl Service for OptOutsApi {

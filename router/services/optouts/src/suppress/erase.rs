@@ -125,5 +125,6 @@ fn erase_response(
         ended_exemptions: erased.ended_exemptions,
         rests: retained,
         scrub_results: 0,
+        lead_lists: 0,
     }
 }

@@ -5,25 +5,18 @@ use std::time::Duration;
 use dnc_cluster::{SharedCluster, can_serve, commit};
 use dnc_core::base::ids::TenantId;
 use dnc_core::catalog::Change;
-use dnc_optouts::ErasableFiles;
 use dnc_retry::Periodic;
-use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
-use super::{ResultStore, StoreError};
+use super::{ResultStore, StoreError, count_scrubs};
 
 const SWEEP_INTERVAL: Duration = Duration::from_secs(600);
 
-impl ErasableFiles for ResultStore {
-    fn erase(&self, tenant: TenantId, dry_run: bool) -> BoxFuture<'_, dnc_api::Result<u32>> {
-        Box::pin(async move { self.erase_all(tenant, dry_run).await.map_err(dnc_api::Error::from) })
-    }
-}
-
 impl ResultStore {
-    pub(super) async fn erase_all(&self, tenant: TenantId, dry_run: bool) -> Result<u32, StoreError> {
+    /// Deletes all of a tenant's results, and returns their count. A dry run only counts them.
+    pub(crate) async fn erase_all(&self, tenant: TenantId, dry_run: bool) -> Result<u32, StoreError> {
         if dry_run {
-            return Ok(self.list(tenant).await?.len() as u32);
+            return Ok(count_scrubs(&self.list(tenant).await?) as u32);
         }
         // Unlike a listing, this write fails if the directory or bucket is missing.
         self.storage.write(&format!("generations/{tenant}"), dnc_scrub::new_id().into_bytes()).await?;
@@ -32,7 +25,7 @@ impl ResultStore {
             self.require_unversioned(&result.path).await?;
             self.storage.delete(&result.path).await?;
         }
-        Ok(stored.len() as u32)
+        Ok(count_scrubs(&stored) as u32)
     }
 
     /// Periodically deletes expired results, and those that an interrupted erasure or scrub left behind.

@@ -24,4 +24,9 @@ pub enum StoreError {
     Versioned,
 }
 
+impl StoreError {
+    pub const OFF: Self =
+        Self::NotKept("this router keeps no scrub results; an operator can set scrub_results.location");
+}
+
 dnc_api::from_failures!(StoreError);

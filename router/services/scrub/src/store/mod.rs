@@ -3,9 +3,11 @@
 //! A result is `results/TENANT/ID.GENERATION.STORED_MS.BYTES`. An erasure writes a new *generation* to
 //! `generations/TENANT`, then deletes the tenant's results. A scrub reads the generation before its upload and after
 //! its write, so either the erasure or the scrub deletes the file. Only the current generation is served.
+//! A scrub's clean numbers are another result, whose ID has a suffix.
 
 mod delete;
 mod error;
+mod lead_files;
 mod options;
 #[cfg(test)]
 mod tests;
@@ -19,9 +21,12 @@ use dnc_core::base::failure::InvalidField;
 use dnc_core::base::ids::TenantId;
 use dnc_keyring::Keyring;
 use dnc_keyring::seal::{Decryptor, Encryptor};
+use dnc_proto::v1;
 use dnc_remote::SyncOptions;
+use dnc_scrub::CleanNumbers;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
+use prost::Message;
 
 pub use self::error::StoreError;
 pub use self::options::ScrubResultOptions;
@@ -30,6 +35,7 @@ const CHUNK_BYTES: u64 = 1 << 20;
 /// A result is encrypted in memory.
 const MAX_RESULT_BYTES: u64 = 128 << 20;
 const MAX_RESULTS_PER_TENANT: usize = 5_000;
+const NUMBERS_SUFFIX: &str = "-numbers";
 const MISSING: &str = "they expired, were erased or were never stored; only scrubs uploaded to a router are stored";
 
 pub type Chunks = BoxStream<'static, Result<Vec<u8>, StoreError>>;
@@ -54,7 +60,7 @@ struct StoredResult {
 impl ResultStore {
     /// Returns `None` if no location is set, and fails if a location has no key.
     pub fn open(options: &ScrubResultOptions, remote: &SyncOptions) -> Result<Option<Self>, InvalidField> {
-        if options.location.is_empty() {
+        if ["", "none"].contains(&options.location.as_str()) {
             return Ok(None);
         }
         let keys = Keyring::load(&options.key_file)
@@ -93,24 +99,38 @@ impl ResultStore {
         if length > MAX_RESULT_BYTES {
             return Err(StoreError::NotKept("their zip is larger than 128 MiB"));
         }
+        let read = move || {
+            let mut bytes = vec![0; length as usize];
+            zip.read_exact_at(&mut bytes, 0).map(|()| bytes)
+        };
+        self.put_bytes(tenant, id, generation, run_blocking(read).await??).await
+    }
+
+    pub(crate) async fn put_clean_numbers(
+        &self,
+        tenant: TenantId,
+        id: &str,
+        generation: &str,
+        numbers: CleanNumbers,
+    ) -> Result<(), StoreError> {
+        self.put_bytes(tenant, &format!("{id}{NUMBERS_SUFFIX}"), generation, encode_numbers(numbers).await?).await
+    }
+
+    pub(crate) async fn clean_numbers(&self, tenant: TenantId, id: &str) -> Result<CleanNumbers, StoreError> {
+        let chunks = self.get(tenant, &format!("{id}{NUMBERS_SUFFIX}"), dnc_clock::now_ms()).await?;
+        decode_numbers(chunks.try_concat().await?).await
+    }
+
+    async fn put_bytes(&self, tenant: TenantId, id: &str, generation: &str, bytes: Vec<u8>) -> Result<(), StoreError> {
         let stored = self.list(tenant).await?;
         let used: u64 = stored.iter().map(|result| result.bytes).sum();
-        if used + length > self.max_tenant_bytes || stored.len() >= MAX_RESULTS_PER_TENANT {
+        let is_full = count_scrubs(&stored) >= MAX_RESULTS_PER_TENANT && !id.ends_with(NUMBERS_SUFFIX);
+        if is_full || used + bytes.len() as u64 > self.max_tenant_bytes {
             return Err(StoreError::NotKept("the tenant's storage for scrub results is full"));
         }
         self.require_unversioned(&format!("generations/{tenant}")).await?;
         let name = format!("results/{tenant}/{id}");
-        let (mut encryptor, mut sealed) = Encryptor::start(&self.keys, &name).ok_or(StoreError::Key)?;
-        let encrypt = move || -> io::Result<Vec<u8>> {
-            for offset in (0..length).step_by(CHUNK_BYTES as usize) {
-                let mut chunk = vec![0; CHUNK_BYTES.min(length - offset) as usize];
-                zip.read_exact_at(&mut chunk, offset)?;
-                sealed.extend(encryptor.encrypt(&chunk));
-            }
-            sealed.extend(encryptor.finish());
-            Ok(sealed)
-        };
-        let sealed = tokio::task::spawn_blocking(encrypt).await.map_err(io::Error::other)??;
+        let sealed = self.encrypt(&name, bytes).await?;
         let path = format!("{name}.{generation}.{}.{}", dnc_clock::now_ms(), sealed.len());
         if self.generation(tenant).await? == generation {
             self.storage.write(&path, sealed).await?;
@@ -120,6 +140,16 @@ impl ResultStore {
             self.storage.delete(&path).await?;
         }
         Err(StoreError::NotKept("a number was erased during the scrub"))
+    }
+
+    async fn encrypt(&self, name: &str, bytes: Vec<u8>) -> Result<Vec<u8>, StoreError> {
+        let (mut encryptor, mut sealed) = Encryptor::start(&self.keys, name).ok_or(StoreError::Key)?;
+        run_blocking(move || {
+            bytes.chunks(CHUNK_BYTES as usize).for_each(|chunk| sealed.extend(encryptor.encrypt(chunk)));
+            sealed.extend(encryptor.finish());
+            sealed
+        })
+        .await
     }
 
     async fn require_unversioned(&self, path: &str) -> Result<(), StoreError> {
@@ -141,6 +171,24 @@ impl ResultStore {
         let first = chunks.try_next().await?;
         Ok(stream::iter(first.map(Ok)).chain(chunks).boxed())
     }
+}
+
+fn count_scrubs(stored: &[StoredResult]) -> usize {
+    stored.iter().filter(|result| !result.id.ends_with(NUMBERS_SUFFIX)).count()
+}
+
+pub(crate) async fn run_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, StoreError> {
+    Ok(tokio::task::spawn_blocking(work).await.map_err(io::Error::other)?)
+}
+
+pub(crate) async fn encode_numbers(numbers: CleanNumbers) -> Result<Vec<u8>, StoreError> {
+    run_blocking(|| v1::CleanNumbers::from(numbers).encode_to_vec()).await
+}
+
+pub(crate) async fn decode_numbers(bytes: Vec<u8>) -> Result<CleanNumbers, StoreError> {
+    run_blocking(move || v1::CleanNumbers::decode(&*bytes).ok()?.try_into().ok()).await?.ok_or(StoreError::Key)
 }
 
 struct Download {

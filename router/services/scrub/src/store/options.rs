@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ScrubResultOptions {
-    /// `file:///directory` or `s3://bucket/path`. If empty, no results are kept.
+    /// `file:///directory` or `s3://bucket/path`. If empty or `none`, no results are kept, except that `dnc server`
+    /// replaces an empty one with its data directory.
     pub location: String,
     /// File with the encryption keys, one per line. Required with `location`.
     pub key_file: PathBuf,
