@@ -26,9 +26,14 @@ pub fn force_alternative(registry: &str, objections: &[Objection]) -> Option<&'s
         .then_some("to add to a partner, litigation or wireless list instead of replacing it, use dnc import --add")
 }
 
+/// Renders a note. Only a warning has a prefix.
+pub fn note(note: &Diagnostic) -> String {
+    if note.is_warning() { format!("warning: {}", render(note)) } else { render(note) }
+}
+
 /// Renders the notes of a response, from its `diagnostics` and `notes` fields.
 pub fn notes(diagnostics: &[Diagnostic], notes: &[String]) -> Vec<String> {
-    dnc_diagnostic::from_response(diagnostics, notes).iter().map(render).collect()
+    dnc_diagnostic::from_response(diagnostics, notes).iter().map(note).collect()
 }
 
 /// Renders an error with its causes and advice.
@@ -79,6 +84,12 @@ mod tests {
 
     #[test]
     fn notes_without_diagnostic_codes_are_still_shown() {
-        assert_eq!(notes(&[], &["the list may be incomplete".into()]), ["the list may be incomplete"]);
+        assert_eq!(notes(&[], &["the list may be incomplete".into()]), ["warning: the list may be incomplete"]);
+    }
+
+    #[test]
+    fn only_a_warning_has_a_prefix() {
+        let both = [reason!("file_layout").info("a fact"), reason!("filter_unused").warning("a risk")];
+        assert_eq!(notes(&both, &[]), ["a fact", "warning: a risk"]);
     }
 }

@@ -291,10 +291,7 @@ fn print_result(result: &BackupResult, status: &str) -> Result<()> {
 }
 
 fn notes(result: &BackupResult) -> Vec<String> {
-    crate::advice::notes(&result.diagnostics, &result.notes)
-        .iter()
-        .map(|note| format!("note: {}", sanitize(note)))
-        .collect()
+    crate::advice::notes(&result.diagnostics, &result.notes).iter().map(|note| sanitize(note)).collect()
 }
 
 /// Says whether a restore is a replacement or a copy. Routers of earlier releases do not report it.

@@ -213,7 +213,7 @@ fn print_result(result: &ImportResult) -> Result<()> {
         }
     }
     for note in crate::advice::notes(&result.diagnostics, &result.notes) {
-        output::line(format_args!("note: {note}"))?;
+        output::line(note)?;
     }
     if result.dry_run {
         return print_dry_run(result);

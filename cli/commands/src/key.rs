@@ -156,7 +156,7 @@ async fn rotate(args: RotateArgs) -> Result<()> {
     };
     let send = async |client: &Client| client.rotate_key(request).await;
     let created = call(&args.client_args, "failed to rotate the key", send).await?;
-    crate::advice::notes(&created.diagnostics, &created.notes).iter().for_each(output::warning);
+    crate::advice::notes(&created.diagnostics, &created.notes).iter().for_each(output::note);
     emit_key(&created, &args.destination, &args.client_args)
 }
 

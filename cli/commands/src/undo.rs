@@ -161,6 +161,6 @@ fn print_result(result: &UndoResult) -> Result<()> {
         ("exemptions that stay ended", result.exemptions_not_restored + result.exemptions_uncertain),
     ];
     output::fields(counts.into_iter().filter(|(_, count)| *count > 0).map(|(name, count)| (name, thousands(count))))?;
-    result.diagnostics.iter().map(crate::advice::render).for_each(output::note);
+    result.diagnostics.iter().map(crate::advice::note).for_each(output::note);
     Ok(())
 }

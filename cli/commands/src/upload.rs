@@ -202,16 +202,7 @@ pub fn print_notes(notes: &[Diagnostic]) {
     for note in notes {
         match note.code.as_str() {
             "file_layout" => output::note(format_args!("read as: {note}")),
-            // An ordinary nightly file has these.
-            "relationships_lapsed"
-            | "rows_expired"
-            | "rows_without_date"
-            | "exemptions_ended"
-            | "consent_refused"
-            | "do_not_call_entered"
-            | "rows_marked_do_not_call" => output::note(note),
-            "opt_outs_outrank_consent" => output::note(advice::render(note)),
-            _ => output::warning(advice::render(note)),
+            _ => output::note(advice::note(note)),
         }
     }
 }

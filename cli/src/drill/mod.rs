@@ -185,7 +185,7 @@ fn print(report: &Report) -> Result<()> {
     let Report { restore, restore_seconds, .. } = report;
     dnc_commands::advice::notes(&restore.diagnostics, &restore.notes)
         .iter()
-        .try_for_each(|note| output::line(format_args!("note: {}", sanitize(note))))?;
+        .try_for_each(|note| output::line(sanitize(note)))?;
     output::line(format_args!(
         "restored {} and its change log (changes: {}) in {restore_seconds:.1} s, complete through {}",
         restore.backup.as_ref().map_or("", |backup| &backup.name),

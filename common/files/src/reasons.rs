@@ -6,7 +6,7 @@ use dnc_diagnostic::{Diagnostic, reason};
 /// Gives a code to notes about how a file was read.
 pub fn reading_notes(notes: impl IntoIterator<Item = String>) -> Vec<Diagnostic> {
     // Reference: This note describes how the file was read.
-    notes.into_iter().map(|note| reason!("file_layout").message(note)).collect()
+    notes.into_iter().map(|note| reason!("file_layout").info(note)).collect()
 }
 
 /// Whether a file that failed with this code is at fault, or can be sent again.

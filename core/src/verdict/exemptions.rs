@@ -76,7 +76,7 @@ pub(super) fn apply_exemptions(
             until_ms = earlier(until_ms, expiries.max().filter(|end| *end < u64::MAX));
         } else if let Some(source) = overriding.find_map(overdue).filter(|_| notes.is_empty()) {
             // Reference: The exemptions of a source do not apply, because it is past its maximum age; import it again.
-            notes.push(dnc_diagnostic::reason!("exemption_source_overdue").message(format!(
+            notes.push(dnc_diagnostic::reason!("exemption_source_overdue").warning(format!(
                 "an exemption does not apply because its source, {source}, is past its maximum age: import it again"
             )));
         }

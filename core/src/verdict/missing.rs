@@ -115,7 +115,7 @@ impl<'a> CoverageCheck<'a> {
             let (name, justification) = (&registry.name, &waiver.justification);
             // Reference: A registry has no current list for some area codes, and a waiver lets numbers there be CLEAR
             // without one.
-            self.waivers.push(reason!("waiver", registry = name).message(format!(
+            self.waivers.push(reason!("waiver", registry = name).warning(format!(
                 "registry {name} has no current list for this area code, which is waived: {justification}"
             )));
         }

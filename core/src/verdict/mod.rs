@@ -299,12 +299,12 @@ pub fn evaluate(number: PhoneNumber, matches: &Matches, view: &View, call: &Call
         false if view.may_be_replaced => {
             // Reference: The server cannot read its backup location since it started, so another server may have
             // replaced it; reconnect the location, or confirm that no other server was restored.
-            notes.push(dnc_diagnostic::reason!("replacement_unchecked").message(REPLACEMENT_NOTE));
+            notes.push(dnc_diagnostic::reason!("replacement_unchecked").warning(REPLACEMENT_NOTE));
             Verdict::Unknown(Cause::Unavailable)
         }
         false if view.awaits_handover => {
             // Reference: The server that this one replaces is back, and its last changes have not arrived yet; retry.
-            notes.push(dnc_diagnostic::reason!("handover_pending").message(HANDOVER_NOTE));
+            notes.push(dnc_diagnostic::reason!("handover_pending").warning(HANDOVER_NOTE));
             Verdict::Unknown(Cause::Unavailable)
         }
         false => Verdict::Clear,
@@ -315,7 +315,7 @@ pub fn evaluate(number: PhoneNumber, matches: &Matches, view: &View, call: &Call
             |entry: &OptOutMatch| entry.origin == Origin::Consumer && matches!(entry.scope, Scope::Campaign(_));
         if matches.opt_outs.iter().any(|entry| entry.tenant == tenant.id && is_for_campaign(entry)) {
             // Reference: The number has an opt-out for another campaign, which does not block this call.
-            notes.push(dnc_diagnostic::reason!("opt_out_in_other_campaign").message(OTHER_CAMPAIGN_NOTE));
+            notes.push(dnc_diagnostic::reason!("opt_out_in_other_campaign").warning(OTHER_CAMPAIGN_NOTE));
         }
     }
     let valid_until_ms = valid_until_ms.filter(|_| verdict == Verdict::Clear);

@@ -103,13 +103,13 @@ impl StateFacts {
                 Compliance::Compliant,
                 // Reference: A state's own DNC list was not checked, because it is waived.
                 reason!("state_list_waived", state = state.to_string())
-                    .message(format!("the DNC list of {state} was not checked, and is waived: {waiver}")),
+                    .warning(format!("the DNC list of {state} was not checked, and is waived: {waiver}")),
             ),
             None => (
                 Compliance::Indeterminate,
                 // Reference: The state has its own DNC list, and no current copy was checked; load it, or waive it.
                 reason!("state_list_not_checked", state = state.to_string())
-                    .message(format!("{state} has its own DNC list, and no current copy was checked ({citation})")),
+                    .warning(format!("{state} has its own DNC list, and no current copy was checked ({citation})")),
             ),
         })
     }
@@ -120,7 +120,7 @@ impl StateFacts {
         self.recognized(law, StateSet::from_iter([state]), now).next().is_none().then(|| {
             // Reference: The number is listed, and its state does not recognize the business relationship that would
             // exempt it.
-            reason!("state_relationship_not_recognized", state = state.to_string()).message(format!(
+            reason!("state_relationship_not_recognized", state = state.to_string()).warning(format!(
                 "the number is listed, and {state} does not recognize its business relationship ({periods}; {citation})"
             ))
         })

@@ -74,7 +74,8 @@ pub async fn name_and_options(call: &Call, header: v1::InspectFileHeader) -> Res
     let mut layout = parse_choices(header.clone())?;
     layout.saved = saved_layouts(call, &header.layout).await?;
     let options = Options {
-        kind: parse_kind(&header.kind)?,
+        // A list can be inspected, but has no saved layouts.
+        kind: if header.kind == kind_name(FileKind::List) { FileKind::List } else { parse_kind(&header.kind)? },
         layout,
         sheet: Some(header.sheet).filter(|sheet| !sheet.is_empty()),
         csv_column: Some(header.csv_column).filter(|columns| !columns.is_empty()),

@@ -24,7 +24,7 @@ pub fn tenant_name(catalog: &Catalog, id: TenantId) -> String {
 pub fn undecided_note(Tenant { name: tenant, .. }: &Tenant, Registry { name: registry, .. }: &Registry) -> Diagnostic {
     // Reference: The tenant has neither subscribed to all of a registry nor declined it, so numbers on that list are
     // UNKNOWN for it.
-    reason!("subscription_undecided", tenant, registry).message(format!(
+    reason!("subscription_undecided", tenant, registry).warning(format!(
         "tenant {tenant} has neither subscribed to all of {registry} nor declined it, so numbers on that list \
          are UNKNOWN for it"
     ))

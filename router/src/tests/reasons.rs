@@ -37,7 +37,7 @@ async fn rejected_file_has_reason_and_typed_params_and_names_no_cli_flag() {
             "import?registry=federal&file_name=a.txt&covers=201",
             "2015550100\n",
             "list_date_missing",
-            json!({"file": "a.txt"}),
+            json!({"file": "a.txt", "proposed_date": ""}),
             "list_date",
         ),
         (
@@ -94,7 +94,9 @@ async fn selecting_the_phone_column_of_a_removal_file_warns_that_its_flags_are_i
     let problem = upload(&fake, path, file).await;
     assert!(problem["detail"].as_str().unwrap().contains("column=phone_number=NAME"), "{problem}");
     let result = upload(&fake, &format!("{path}&csv_column=Kunde"), file).await;
-    assert!(result["notes"].to_string().contains("WARNING: every row is removed"), "{result}");
+    assert!(result["notes"].to_string().contains("every row is removed"), "{result}");
+    let note = result["diagnostics"].as_array().unwrap().iter().find(|note| note["code"] == "removal_flags_ignored");
+    assert_eq!(note.unwrap()["level"], "warning", "{result}");
 }
 
 #[tokio::test]

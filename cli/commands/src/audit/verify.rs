@@ -237,8 +237,13 @@ fn print_archive(report: &AuditVerification) -> Result<()> {
         ("records", format!("{}, of which {} are erased", thousands(report.records), thousands(report.erased_records))),
     ];
     let gaps = report.gaps.iter().map(|gap| ("gap", sanitize(&gap.message)));
-    let faults = crate::advice::notes(&report.diagnostics, &report.faults);
-    output::fields(counts.into_iter().chain(gaps).chain(faults.iter().map(|fault| ("fault", sanitize(fault)))))
+    let faults = dnc_diagnostic::from_response(&report.diagnostics, &report.faults);
+    output::fields(
+        counts
+            .into_iter()
+            .chain(gaps)
+            .chain(faults.iter().map(|fault| ("fault", sanitize(&crate::advice::render(fault))))),
+    )
 }
 
 #[cfg(test)]

@@ -238,7 +238,7 @@ async fn revoke(args: RevokeArgs) -> Result<()> {
     };
     let send = async |client: &Client| client.revoke_exemption(request).await;
     let response = call(&args.client_args, "failed to revoke the exemption", send).await?;
-    crate::advice::notes(&response.diagnostics, &response.notes).iter().for_each(output::warning);
+    crate::advice::notes(&response.diagnostics, &response.notes).iter().for_each(output::note);
     let revoked = response.revoked;
     let number = response.phone_number;
     args.client_args.output.print(&json!({ "revoked": revoked, "phone_number": number }), |_| match revoked {

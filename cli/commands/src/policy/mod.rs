@@ -261,7 +261,9 @@ pub fn run(args: PolicyArgs) -> crate::CommandFuture {
         let empty = PoliciesPatch::default();
         let (patch, client_args) = match args.command {
             Command::Show(client_args) => {
-                return print(&client_args, &fetch_policies(&client_args).await?, show::settings);
+                return print(&client_args, &fetch_policies(&client_args).await?, |policies| {
+                    show::settings(policies, None)
+                });
             }
             Command::Rules { state, client_args } => {
                 let state = state.as_deref().map(parse_state).transpose()?;
@@ -410,7 +412,7 @@ pub fn run(args: PolicyArgs) -> crate::CommandFuture {
             ensure!(has_state_rules, "this router has no state rules or attempt limits; upgrade the cluster first");
         }
         let (accepts_gap, enforces_voice) = (patch.accept_attempt_gap, patch.enforce_recorded_voice == Some(true));
-        let send = async |client: &Client| client.patch_policies(patch).await;
+        let send = async |client: &Client| client.patch_policies(patch.clone()).await;
         let policies = call(&client_args, "failed to change the policies", send).await?;
         ensure!(
             policies.enforce_recorded_voice || !enforces_voice,
@@ -419,7 +421,7 @@ pub fn run(args: PolicyArgs) -> crate::CommandFuture {
         if accepts_gap {
             output::warning("lost attempts no longer block calls; they count only if you import their call logs");
         }
-        print(&client_args, &policies, show::settings)
+        print(&client_args, &policies, |policies| show::settings(policies, Some(&patch)))
     })
 }
 
@@ -430,7 +432,7 @@ async fn fetch_policies(client_args: &ClientArgs) -> Result<v1::Policies> {
 fn print(
     client_args: &ClientArgs,
     policies: &v1::Policies,
-    print_text: fn(&v1::Policies) -> Result<()>,
+    print_text: impl FnOnce(&v1::Policies) -> Result<()>,
 ) -> Result<ExitCode> {
     client_args.output.print(policies, print_text)?;
     Ok(ExitCode::SUCCESS)

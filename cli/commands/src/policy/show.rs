@@ -7,8 +7,9 @@ use dnc_proto::v1::{self, CheckResponse, Policies, Verdict};
 
 use crate::{hours, output};
 
-/// Prints the modes, the defaults, and the rules and closures that are not built in.
-pub fn settings(policies: &Policies) -> Result<()> {
+/// Prints the modes, the defaults, and the rules and closures that are not built in. After a `change`, prints only the
+/// notes that concern it.
+pub fn settings(policies: &Policies, change: Option<&v1::PoliciesPatch>) -> Result<()> {
     output::fields([
         ("calling hours", policies.hours.clone()),
         ("consent", {
@@ -26,10 +27,26 @@ pub fn settings(policies: &Policies) -> Result<()> {
     };
     print_section(&["DEFAULTS FOR", "CHANNEL", "PURPOSE", "TECHNOLOGY"], policies.defaults.iter().map(defaults_row))?;
     print_rule_tables(policies, /* with_built_in */ false)?;
-    crate::advice::notes(&policies.diagnostics, &policies.notes)
-        .iter()
-        .for_each(|note| output::note(format_args!("note: {note}")));
+    let notes = dnc_diagnostic::from_response(&policies.diagnostics, &policies.notes);
+    let is_shown = |code: &str| change.is_none_or(|change| concerns(change, code));
+    notes.iter().filter(|note| is_shown(&note.code)).map(crate::advice::note).for_each(output::note);
     Ok(())
+}
+
+/// Whether the note with this code is about a part of the policies that `change` sets.
+fn concerns(change: &v1::PoliciesPatch, code: &str) -> bool {
+    let sets_attempts = !change.attempts.is_empty() || !change.add_attempt_rules.is_empty();
+    let sets_consent =
+        !change.consent.is_empty() || !change.add_consent_rules.is_empty() || !change.defaults.is_empty();
+    match code {
+        "closure_not_enforced" => !change.hours.is_empty() || !change.add_closures.is_empty(),
+        "rule_allows_forbidden_calls" => change.global,
+        "attempt_campaign_undeclared" | "attempts_not_enforced" | "attempts_counted" | "attempt_names_undeclared" => {
+            sets_attempts
+        }
+        "default_technology_missing" | "default_channel_missing" | "line_types_missing" => sets_consent,
+        _ => true,
+    }
 }
 
 /// Prints all rules, including the built-in ones.

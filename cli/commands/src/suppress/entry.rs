@@ -162,7 +162,7 @@ impl AddArgs {
         };
         let send = async |client: &Client| client.add_suppression(request).await;
         let response = call(&self.client_args, "failed to add the opt-out", send).await?;
-        crate::advice::notes(&response.diagnostics, &response.notes).iter().for_each(output::warning);
+        crate::advice::notes(&response.diagnostics, &response.notes).iter().for_each(output::note);
         let AddSuppressionResponse { suppression_id: id, phone_number: number, registry, exemptions_ended, .. } =
             response;
         let document = json!({

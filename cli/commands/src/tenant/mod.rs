@@ -252,7 +252,7 @@ fn print_table(tenants: &[Tenant]) -> Result<()> {
         }
         warnings.extend(crate::advice::notes(diagnostics, notes));
     }
-    warnings.iter().take(MAX_WARNINGS).for_each(output::warning);
+    warnings.iter().take(MAX_WARNINGS).for_each(output::note);
     if warnings.len() > MAX_WARNINGS {
         output::warning(format_args!("and {} more; dnc doctor sums them up", warnings.len() - MAX_WARNINGS));
     }

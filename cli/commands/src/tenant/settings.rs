@@ -117,6 +117,6 @@ pub fn print(settings: &TenantSettings) -> Result<()> {
     ];
     rows.extend(settings.require_tenant.then(|| ("require tenant", "true".to_owned())));
     output::table(&["SETTING", "VALUE"], rows.into_iter().map(|(name, value)| [name.to_owned(), value]))?;
-    crate::advice::notes(&settings.diagnostics, &settings.notes).iter().for_each(output::warning);
+    crate::advice::notes(&settings.diagnostics, &settings.notes).iter().for_each(output::note);
     Ok(())
 }

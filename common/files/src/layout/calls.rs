@@ -94,12 +94,12 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
     proposal.warn(&unclear, |_| {
         // Reference: The direction of some calls is unknown, so they count as outbound.
         reason!("direction_unknown")
-            .message(format!("some values in {directions} are not a known direction; these calls count as outbound"))
+            .warning(format!("some values in {directions} are not a known direction; these calls count as outbound"))
     });
     // A filter on the direction replaces the built-in one.
     let layout = &mut proposal.layout;
     if layout.filters.is_empty() && !layout.has(Direction) && layout.has(CallingNumber) {
-        proposal.warnings.push(reason!("direction_unknown").message(match layout.has(Context) {
+        proposal.warnings.push(reason!("direction_unknown").warning(match layout.has(Context) {
             true => "only the dial plan context shows which calls are inbound; calls in an unknown context count as outbound",
             false => "no column shows the direction, so inbound calls count as outbound too",
         }));
@@ -118,7 +118,7 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
     let is_created = |field, sample: &ColumnSample| field == CalledAt && sample.name.key.contains("creat");
     proposal.warn(&proposal.guessed(is_created), |columns| {
         // Reference: A column is read as the start of each call, but may be its end; check the column.
-        reason!("call_time_unclear").message(format!(
+        reason!("call_time_unclear").warning(format!(
             "{:?} is read as the start of each call; if it is the end, a call in which the person opted out counts as a violation",
             columns[0]
         ))
@@ -202,7 +202,7 @@ fn assign_possible_facts(proposal: &mut Proposal) {
     let (log_zones, places): (Vec<_>, Vec<_>) = places.into_iter().partition(is_log_zone);
     proposal.warn(&log_zones, |columns| {
         // Reference: Columns that have one time zone for all calls are not read as the called party's time zone.
-        reason!("call_columns_unused").message(format!(
+        reason!("call_columns_unused").info(format!(
             "these columns have one time zone for all calls, so they are not read as the called party's: {}",
             some_of(&columns)
         ))
@@ -217,7 +217,7 @@ fn assign_possible_facts(proposal: &mut Proposal) {
     proposal.warn(&proposal.guessed(|field, _| matches!(field, PossibleAddress | PossibleBrand)), |columns| {
         // Reference: Some columns may have the brand or the called party's location, which can leave calls
         // undetermined; map or ignore them.
-        reason!("call_columns_unclear").message(format!(
+        reason!("call_columns_unclear").warning(format!(
             "these columns may have the brand or the called party's location, so a call can be undetermined if they differ from its other facts: {}",
             some_of(&columns)
         ))
@@ -307,7 +307,7 @@ fn check_dial_prefix(proposal: &mut Proposal, options: &Options) -> Result<(), D
     let Some((prefix, _)) = found else { return Ok(()) };
     // Reference: The called numbers seem to start with a dial prefix; set it, so that it is removed.
     let diagnostic = reason!("dial_prefix_missing", prefix)
-        .message(format!("called numbers seem to start with the dial prefix {prefix}; set it to remove it"));
+        .warning(format!("called numbers seem to start with the dial prefix {prefix}; set it to remove it"));
     if sample.phones == 0 {
         return Err(diagnostic);
     }

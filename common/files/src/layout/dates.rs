@@ -24,10 +24,10 @@ impl FileDates {
         let may_assume = layout.default_country == 1 && !layout.kind.allows_calls();
         let warning = if may_assume && times.prefer_month_first() {
             // Reference: Ambiguous dates are read with the month first, as in the US.
-            Some(reason!("month_first").message("dates are read with the month first, as in the US"))
+            Some(reason!("month_first").info("dates are read with the month first, as in the US"))
         } else {
             (times.is_ambiguous() && layout.has(Field::OptedInAt)).then(|| {
-                reason!("ambiguous_date").message(
+                reason!("ambiguous_date").warning(
                     "is the month or the day first? No date shows it, so each opt-in counts from its earlier reading",
                 )
             })

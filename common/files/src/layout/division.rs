@@ -50,7 +50,7 @@ pub(super) fn name_columns(proposal: &mut Proposal) {
         } else {
             // Reference: A column divides the rows into kinds, but all rows count; choose the rows that count, or
             // ignore the column.
-            proposal.warnings.push(reason!("rows_differ", column).message(text));
+            proposal.warnings.push(reason!("rows_differ", column).warning(text));
         }
     }
 }

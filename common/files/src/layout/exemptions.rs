@@ -63,7 +63,7 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
         let column = &columns[0];
         // Reference: Some rows refuse calls in an ignored column, and get an exemption anyway; choose the rows that
         // count instead.
-        reason!("refusals_ignored", column).message(format!(
+        reason!("refusals_ignored", column).warning(format!(
             "some rows refuse calls in the ignored column {column:?}, and get an exemption anyway; choose the rows that count instead"
         ))
     });
@@ -93,7 +93,7 @@ pub(super) fn detect(proposal: &mut Proposal, options: &Options) -> Result<(), D
     proposal.warn(&companies, |columns| {
         let column = &columns[0];
         // Reference: A column that may name the seller is not used, so the exemptions count for every brand.
-        reason!("brand_column_unused", column).message(format!(
+        reason!("brand_column_unused", column).warning(format!(
             "column {column:?} is not used, so these exemptions count for every brand; if it names the seller, read it as the brand"
         ))
     });

@@ -53,7 +53,7 @@ pub(super) fn detect(proposal: &mut Proposal) {
     proposal.warn(&unread, |columns| {
         // Reference: Most values in an address column are not states or ZIP codes, so those rows follow their area
         // code.
-        reason!("address_column_unread").message(format!(
+        reason!("address_column_unread").warning(format!(
             "most values in these columns are not states or ZIP codes, so those rows follow the area code: {}",
             some_of(&columns)
         ))

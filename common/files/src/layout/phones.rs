@@ -67,7 +67,11 @@ fn keep_only_chosen_phones(proposal: &mut Proposal, options: &Options, ignores_a
     let is_flag = |field: Field| field.is_flag() || matches!(field, Objection | Status);
     let flags = proposal.guessed(|field, _| is_flag(field));
     match options.kind {
-        FileKind::Removals => proposal.note("WARNING: every row is removed, whatever its value in", &flags),
+        FileKind::Removals => proposal.warn(&flags, |columns| {
+            // Reference: Only the phone columns are read, so every row is removed, whatever its flag or status says.
+            reason!("removal_flags_ignored", columns)
+                .warning(format!("every row is removed, whatever its value in: {}", some_of(&columns)))
+        }),
         FileKind::OptOuts => proposal.note("every row is read, whatever its value in", &flags),
         _ => {}
     }
@@ -122,7 +126,7 @@ fn warn_about_other_end(proposal: &mut Proposal) {
         let column = &columns[0];
         // Reference: The file has calls or texts in both directions, and only one end is read; read the other one too, or
         // choose the rows of one direction.
-        reason!("other_direction_unread", column).message(format!(
+        reason!("other_direction_unread", column).warning(format!(
             "the file has both directions, so some consumers are in column {column:?} and get no opt-out; read that column too, or choose the rows of one direction"
         ))
     });
@@ -180,7 +184,7 @@ fn assign_stored_fields(proposal: &mut Proposal) {
             let column = &columns[0];
             // Reference: The opt-outs are dated today, although a column may have the date of the request; select it if
             // it does.
-            reason!("date_column_unused", column).message(format!(
+            reason!("date_column_unused", column).warning(format!(
                 "these opt-outs are dated today; if column {column:?} has the date of the request, select it"
             ))
         });
@@ -194,7 +198,7 @@ fn warn_about_yes_or_no(proposal: &mut Proposal) {
     proposal.warn(&columns, |columns| {
         // Reference: A yes/no column is not used to select rows; add a row filter if it should be.
         reason!("yes_no_column_unused", column = columns[0])
-            .message(format!("these yes/no columns do not select rows: {}", some_of(&columns)))
+            .warning(format!("these yes/no columns do not select rows: {}", some_of(&columns)))
     });
 }
 
@@ -303,7 +307,7 @@ fn finish_leads(proposal: &mut Proposal, options: &Options) -> Result<(), Diagno
     proposal.warn(&unfiltered, |columns| {
         // Reference: The file's own do-not-call columns were not applied.
         reason!("do_not_call_column_unused", columns)
-            .message(format!("the file's own do-not-call columns were not applied: {}", some_of(&columns)))
+            .warning(format!("the file's own do-not-call columns were not applied: {}", some_of(&columns)))
     });
     proposal.set_all(&flags, Ignore);
     warn_about_yes_or_no(proposal);
@@ -355,7 +359,7 @@ fn finish_removals(proposal: &mut Proposal, options: &Options) -> Result<(), Dia
     }
     proposal.warn(&proposal.guessed(|_, sample| sample.name.key == "suppressionid"), |_| {
         // Reference: The removal file is an export of the internal DNC list, so every opt-out in it is removed.
-        reason!("removal_file_is_export").message(
+        reason!("removal_file_is_export").warning(
             "this file is an export of the internal DNC list, and every opt-out in it is removed; if you meant to keep them, add the file as opt-outs",
         )
     });
@@ -368,7 +372,7 @@ fn finish_removals(proposal: &mut Proposal, options: &Options) -> Result<(), Dia
         let column = &columns[0];
         // Reference: A column suggests that the removal file is a scrub result, a call log or a file of consents that
         // expire; check that it lists opt-ins.
-        reason!("removal_file_unexpected", column).message(format!(
+        reason!("removal_file_unexpected", column).warning(format!(
             "column {column:?} suggests a scrub result, a call log or consents that expire, but every row removes an opt-out; check that these people all opted in"
         ))
     });
@@ -399,7 +403,7 @@ fn find_opt_in_date(proposal: &mut Proposal) -> Result<(), Diagnostic> {
             let column = &columns[0];
             // Reference: The file is read as undated, although a column may have the date of the opt-in; select it if
             // it does.
-            reason!("opt_in_date_unused", column).message(format!(
+            reason!("opt_in_date_unused", column).warning(format!(
                 "this file is read as undated; if column {column:?} has the date of the opt-in, select it"
             ))
         }),
@@ -432,7 +436,7 @@ fn customer_file(columns: Vec<String>) -> Diagnostic {
     let column = &columns[0];
     // Reference: A column suggests that the file lists customers instead of opt-outs; import it as exemptions, or
     // ignore the column.
-    reason!("looks_like_customers", column).message(format!(
+    reason!("looks_like_customers", column).warning(format!(
         "column {column:?} suggests a list of customers, which belongs in the exemptions; if this is the right file, ignore that column"
     ))
 }
@@ -448,7 +452,7 @@ pub(super) fn yes_or_no_error(columns: Vec<String>) -> Diagnostic {
 
 fn keyword_warning(columns: Vec<String>) -> Diagnostic {
     // Reference: Only common wording of an objection is recognized in these columns; read them yourself.
-    reason!("objections_by_keyword", columns).message(format!(
+    reason!("objections_by_keyword", columns).warning(format!(
         "only common wording of an objection is recognized in these columns, so read them: {}",
         some_of(&columns)
     ))

@@ -135,7 +135,7 @@ impl Proposal {
         if let count @ 1.. = above.filter(|line| parser.mentions_phone(line)).count() {
             let message = format!("lines above the header that have a phone number and are not read: {count}");
             // Reference: Lines above the header contain phone numbers, and are not read.
-            proposal.warnings.push(reason!("numbers_above_header", count).message(message));
+            proposal.warnings.push(reason!("numbers_above_header", count).warning(message));
         }
         proposal.apply_choices(options)?;
         let result = match options.kind {

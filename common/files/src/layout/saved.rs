@@ -143,7 +143,7 @@ fn safeguards_only(head: &[u8], options: &Options) -> Result<Option<Proposal>, D
         let safeguards = layout.columns.iter().filter(is_safeguard).map(|column| column.name.clone());
         let missing = Vec::from_iter(safeguards.filter(|name| !names.contains(&plain_name(name))));
         proposal.warnings.extend((!missing.is_empty()).then(|| {
-            reason!("layout_mismatch", layout = layout.name).message(format!(
+            reason!("layout_mismatch", layout = layout.name).warning(format!(
                 "the file resembles the saved layout {:?}, but lacks these address or do-not-call columns: {}",
                 layout.name,
                 some_of(&missing)
@@ -207,7 +207,7 @@ fn automatic(head: &[u8], options: &Options, matches: Vec<(Layout, Header)>) -> 
         column.values.retain(|_, _| column.field.is_flag());
     }
     let mut proposal = build(Some(&Layout { name: String::new(), filters: Vec::new(), ..saved }))?;
-    let warning = reason.message(format!("{cause}; no saved layout is used unless you choose it"));
+    let warning = reason.warning(format!("{cause}; no saved layout is used unless you choose it"));
     if detected.problem.is_some() {
         proposal.problem = Some(warning);
     } else {

@@ -167,7 +167,7 @@ fn read_table(
     about.notes.extend(blocked_sheet.map(|sheet| {
         // Reference: A sheet whose name says not to call was scrubbed like the leads; import it as opt-outs, and scrub
         // again.
-        reason!("sheet_may_be_opt_outs", sheet).message(format!(
+        reason!("sheet_may_be_opt_outs", sheet).warning(format!(
             "the sheet {sheet:?} is scrubbed like the leads, although its name says not to call; import it as opt-outs, and scrub again"
         ))
     }));

@@ -423,13 +423,13 @@ impl Table {
         for (&index, &(line, count)) in &self.filtered_objections {
             let column = self.rules.layout.label(index);
             // Reference: The row filter skips rows that say not to call, so they get no opt-out.
-            self.read_as.warnings.push(reason!("opt_outs_filtered", column, count, line).message(format!(
+            self.read_as.warnings.push(reason!("opt_outs_filtered", column, count, line).warning(format!(
                 "rows that the row filter skips although they say not to call: {count}, in column {column:?} from line {line}; they get no opt-out until the filter includes them"
             )));
         }
         if let count @ 1.. = self.unclear_answers {
             // Reference: Rows whose answer is neither yes nor no were skipped, and end no consent.
-            self.read_as.warnings.push(reason!("consent_answer_unclear", count).message(format!(
+            self.read_as.warnings.push(reason!("consent_answer_unclear", count).warning(format!(
                 "skipped rows whose answer is neither yes nor no: {count}; they end no consent, so write No where they mean that"
             )));
         }
@@ -442,11 +442,11 @@ impl Table {
                     continue;
                 }
                 // Reference: Some rows grant no consent, because their note denies it; read those notes.
-                Role::Note => reason!("consent_notes_doubtful", column, count, line).message(format!(
+                Role::Note => reason!("consent_notes_doubtful", column, count, line).warning(format!(
                     "rows that grant no consent, because their note in {column:?} denies it: {count}, from line {line}; read them, then revoke their consent, or edit the note or ignore the column"
                 )),
                 // Reference: Some rows get no exemption, because a column has a value such as no or pending.
-                _ => reason!("rows_withheld", column, count, line).message(format!(
+                _ => reason!("rows_withheld", column, count, line).info(format!(
                     "rows that get no exemption, because column {column:?} has a value such as no or pending: {count}, from line {line}"
                 )),
             };
@@ -457,14 +457,14 @@ impl Table {
         if count > 0 && !self.layout().may_grant_consent() {
             // Reference: Some rows that allow calls have a note, and only common wording of an objection is recognized;
             // read those notes.
-            self.read_as.warnings.push(reason!("notes_unread", count).message(format!(
+            self.read_as.warnings.push(reason!("notes_unread", count).warning(format!(
                 "rows that allow calls and have a note: {count}; only common wording of an objection is recognized, so read the notes"
             )));
         }
         self.read_as.warnings.extend(self.may_lack_flag.then(|| {
             // Reference: The last row was skipped and may be cut off; check that the file is complete.
             reason!("last_row_skipped")
-                .message("the last row was skipped, and may be truncated: it has an empty last cell and no line ending")
+                .warning("the last row was skipped, and may be truncated: it has an empty last cell and no line ending")
         }));
         if self.read_as.filtered == 0
             && self.layout().filters.iter().any(|filter| filter.is_negated && filter.values != [""])
@@ -472,13 +472,13 @@ impl Table {
             // Reference: The row filter skipped no row; check its spelling.
             self.read_as
                 .warnings
-                .push(reason!("filter_unused").message("the row filter skipped no row; check its spelling"));
+                .push(reason!("filter_unused").warning("the row filter skipped no row; check its spelling"));
         }
         for (index, (line, count)) in self.mentions {
             let column = self.rules.layout.label(index);
             // Reference: Some rows mention another phone number, which gets no opt-out; add it if the consumer asked
             // for that.
-            self.read_as.warnings.push(reason!("other_numbers_mentioned", column, count, line).message(format!(
+            self.read_as.warnings.push(reason!("other_numbers_mentioned", column, count, line).warning(format!(
                 "rows that mention another phone number in column {column:?}: {count}, from line {line}; those numbers get no opt-out, so add them if the consumer asked for that"
             )));
         }
@@ -488,13 +488,13 @@ impl Table {
             self.read_as.warnings.push(match self.rules.layout.kind {
                 // Reference: Some rows get no exemption, because a column says not to call.
                 FileKind::Exemptions => reason!("rows_marked_do_not_call", column, count)
-                    .message(format!("rows that get no exemption, because column {column:?} says not to call: {count}, {lines}")),
+                    .info(format!("rows that get no exemption, because column {column:?} says not to call: {count}, {lines}")),
                 // Reference: A column of the call log has requests not to be called.
                 FileKind::Calls => reason!("calls_marked_do_not_call", column, count)
-                    .message(format!("calls whose {column:?} says not to call again: {count}, {lines}")),
+                    .info(format!("calls whose {column:?} says not to call again: {count}, {lines}")),
                 // Reference: Some rows count although their flag does not say so, because another column says not to
                 // call.
-                _ => reason!("flag_overruled", column, count).message(format!(
+                _ => reason!("flag_overruled", column, count).info(format!(
                     "rows that count although their flag does not say so, because column {column:?} says not to call: {count}, from line {line}"
                 )),
             });

@@ -77,7 +77,7 @@ pub fn other_awaited(backup: &Manifest, catalog: &Catalog) -> Option<Diagnostic>
         cluster_ids.join(", ")
     );
     // Reference: The location also has backups of other clusters, whose opt-outs were not restored.
-    (!cluster_ids.is_empty()).then(|| reason!("other_clusters_not_restored", cluster_ids).message(message))
+    (!cluster_ids.is_empty()).then(|| reason!("other_clusters_not_restored", cluster_ids).warning(message))
 }
 
 /// A backup may contain changes up to its completion time, so it cannot restore an earlier point.

@@ -50,7 +50,7 @@ pub async fn run(
     let (changes, homeless) = (loader.new_entries.into_inner(), homeless.load(Ordering::Relaxed));
     // Reference: The cluster was already restored, so this restore only added later changes, and the message says
     // which.
-    let mut warnings = vec![reason!("restore_extended", entries = changes).message(match is_unused {
+    let mut warnings = vec![reason!("restore_extended", entries = changes).warning(match is_unused {
         _ if !is_source => format!(
             "this cluster was restored from another one, so only opt-outs and revocations were applied, of which {changes} \
              were new; re-enter any removals, exemptions, lists, rules, settings and API keys"
@@ -66,7 +66,7 @@ pub async fn run(
     if homeless > 0 {
         // Reference: Some opt-outs or revocations were not restored, because their tenant or registry does not exist
         // here; create it, and restore again.
-        warnings.push(reason!("entries_not_restored", count = homeless).message(format!(
+        warnings.push(reason!("entries_not_restored", count = homeless).warning(format!(
             "{homeless} opt-outs or revocations were NOT restored, because their tenant or registry does not exist here; \
              create it with the same name, and restore again"
         )));
@@ -75,7 +75,7 @@ pub async fn run(
     if has_later_settings {
         // Reference: Any later changes of lists, rules, tenants or settings in the old cluster were not restored;
         // re-enter them.
-        warnings.push(reason!("settings_not_restored").message(
+        warnings.push(reason!("settings_not_restored").warning(
             "if the old cluster has later changes of lists, rules, tenants or settings, they were NOT restored, because this \
              cluster has its own; re-enter them",
         ));
@@ -84,7 +84,7 @@ pub async fn run(
     if erased > 0 {
         // Reference: The old cluster has since erased personal details that this one may still have; repeat those
         // erasures.
-        warnings.push(reason!("erasures_not_restored", count = erased).message(format!(
+        warnings.push(reason!("erasures_not_restored", count = erased).warning(format!(
             "the old cluster has since erased the personal details of {erased} entries, which this one may still have; \
              repeat those erasures"
         )));

@@ -96,7 +96,7 @@ impl RestorePlan {
             choose::successor(&backups, &manifest.cluster_id).filter(|id| !is_known(id)).map(|id| {
                 // Reference: Another cluster replaced the backup's cluster, and its opt-outs are not restored; if that
                 // is the one you lost, restore it instead.
-                reason!("successor_not_restored", cluster_id = id).message(format!(
+                reason!("successor_not_restored", cluster_id = id).warning(format!(
                     "cluster {id} replaced this backup's cluster, and its opt-outs are NOT restored; if it is the \
                  cluster that you lost, do not confirm, and restore it into a new cluster"
                 ))
@@ -149,7 +149,7 @@ impl RestorePlan {
         if plan.complete_through_ms > now_ms().saturating_add(MAX_CLOCK_SKEW_MS) {
             // Reference: The backup is dated in the future, so changes may be missing from earlier than the reported
             // time.
-            plan.warnings.push(reason!("clock_was_ahead").message(
+            plan.warnings.push(reason!("clock_was_ahead").warning(
                 "the backup is dated in the future, so the old cluster's clock was ahead, or this one's is behind; \
                  changes may be missing from earlier than the reported time, by as much",
             ));
@@ -161,14 +161,14 @@ impl RestorePlan {
             plan.catalog_warnings.push(
                 // Reference: Outbound webhooks are paused after a restore; take over, or resume each one.
                 reason!("webhooks_paused")
-                    .message("outbound webhooks are paused after a restore; take over, or resume each"),
+                    .warning("outbound webhooks are paused after a restore; take over, or resume each"),
             );
         }
         if request.with_keys && plan.catalog.keys.is_none() {
             plan.warnings.push(
                 // Reference: The backup is from a release that did not back up API keys; create new ones.
                 reason!("keys_not_restored")
-                    .message("this backup is from a release that did not back up API keys; create new ones"),
+                    .warning("this backup is from a release that did not back up API keys; create new ones"),
             );
         }
         Ok(plan)
@@ -213,7 +213,7 @@ impl RestorePlan {
         }
         if !stages.is_empty() {
             // Reference: Some registries were restored at a rollout stage, and are not enforced; enforce them.
-            self.catalog_warnings.push(reason!("rollouts_restored").message(format!(
+            self.catalog_warnings.push(reason!("rollouts_restored").warning(format!(
                 "these registries are restored at a rollout stage, not enforced: {}; enforce them",
                 stages.join(", ")
             )));
@@ -243,7 +243,7 @@ fn missing_list_warning(registry: &Registry, metadata: &ContentSummary) -> Diagn
     };
     // Reference: A registry's list is not in the backup location, so the numbers that it covered are UNKNOWN; load it
     // again.
-    reason!("list_not_restored", registry = name).message(format!(
+    reason!("list_not_restored", registry = name).warning(format!(
         "the list of registry {name} is not in the backup location, so the numbers that it covered are UNKNOWN; \
          load it again{added}"
     ))

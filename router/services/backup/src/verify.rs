@@ -142,14 +142,14 @@ pub async fn with_change_log(store: &BackupStore, name: &str, progress: &Progres
                 return Err(Error::ChangeLogCorrupt { file, complete_through });
             }
             result.decrypted = !manifest.encrypted_with.is_empty();
-            result.diagnostics.push(reason!("change_log_gap").message(format!(
+            result.diagnostics.push(reason!("change_log_gap").warning(format!(
                 "the change log continues this backup only through {complete_through}; later changes need a newer backup"
             )));
         }
         Err(Error::MissingKey(key) | Error::MissingLogKey { key, .. }) if store.encryption_key_name().is_empty() => {
             // Reference: The backup's checksums match, but the router lacks its key, so the encrypted content was not
             // verified.
-            result.diagnostics.push(reason!("backup_not_decrypted", key).message(format!(
+            result.diagnostics.push(reason!("backup_not_decrypted", key).warning(format!(
                 "the checksums match, but this router does not have key {key}, so what it encrypts was NOT decrypted \
                  and the change log was not verified; a restore needs that key"
             )));

@@ -275,7 +275,7 @@ impl Period {
         Some(
             // Reference: A call log import is still running or was interrupted, so calls may be missing.
             reason!("call_log_unfinished", id)
-                .message(format!("call log import {id} is still running or was interrupted, so calls may be missing")),
+                .warning(format!("call log import {id} is still running or was interrupted, so calls may be missing")),
         )
     }
 
@@ -288,7 +288,7 @@ impl Period {
         self.lacks_earlier_requests().then(|| {
             // Reference: The system ran before this audit log, and no one has confirmed that the do-not-call requests
             // of that time were entered.
-            reason!("earlier_requests_unconfirmed").message(
+            reason!("earlier_requests_unconfirmed").warning(
                 "the system ran before this audit log, and no one has confirmed that the do-not-call requests of that time were entered",
             )
         })
@@ -316,7 +316,7 @@ impl Period {
                 let part = if span[0] == 0 { format!("before {until}") } else { format!("from {from} to {until}") };
                 // Reference: The system ran without this audit log for a part of the period, so the calls and checks of
                 // that time are missing.
-                reason!("period_not_logged", until).message(format!(
+                reason!("period_not_logged", until).warning(format!(
                     "the system ran without this audit log {part}, so calls and checks of that time are missing"
                 ))
             });
@@ -325,7 +325,7 @@ impl Period {
             notes.push(
                 // Reference: The audit log starts after the start of the period.
                 reason!("period_before_log", start)
-                    .message(format!("the audit log starts at {start}, after the start of the period")),
+                    .warning(format!("the audit log starts at {start}, after the start of the period")),
             );
         }
         notes
@@ -335,7 +335,7 @@ impl Period {
 /// The note for rejected and filtered rows that are neither fixed nor dismissed.
 pub fn unread_note(count: u64) -> Option<Diagnostic> {
     (count > 0).then(|| {
-        reason!("call_rows_unread", count).message(format!(
+        reason!("call_rows_unread", count).warning(format!(
             "call log rows that may be calls, but were rejected or filtered out and not evaluated: {count}"
         ))
     })

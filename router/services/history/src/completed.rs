@@ -35,7 +35,7 @@ pub async fn record_completed<E: Display, F: Future<Output = Result<v1::FinishIm
     let message = format!("this job is complete, but its history record may be missing or unfinished: {cause}");
     v1::StartImportRecordResponse {
         import_id: String::new(),
-        diagnostics: vec![reason!("import_not_recorded").message(message)],
+        diagnostics: vec![reason!("import_not_recorded").warning(message)],
     }
 }
 

@@ -96,7 +96,7 @@ pub fn undo_result(counts: UndoCounts, dry_run: bool) -> v1::UndoResult {
     let mut diagnostics = Vec::new();
     if let count @ 1.. = counts.opt_outs_kept {
         // Reference: Some opt-outs stay after the undo, because they have since been verified or requested again.
-        diagnostics.push(reason!("undo_kept_opt_outs", count).message(format!(
+        diagnostics.push(reason!("undo_kept_opt_outs", count).info(format!(
             "opt-outs that stay, because they have since been verified or requested again: {}",
             thousands(count)
         )));
@@ -104,7 +104,7 @@ pub fn undo_result(counts: UndoCounts, dry_run: bool) -> v1::UndoResult {
     if let count @ 1.. = counts.exemptions_uncertain {
         // Reference: Some exemptions stay ended after the undo, because a later file of their source may have omitted
         // them.
-        diagnostics.push(reason!("undo_uncertain_exemptions", count).message(format!(
+        diagnostics.push(reason!("undo_uncertain_exemptions", count).info(format!(
             "exemptions that stay ended, because a later file of their source may have omitted them: {}",
             thousands(count)
         )));
@@ -112,7 +112,7 @@ pub fn undo_result(counts: UndoCounts, dry_run: bool) -> v1::UndoResult {
     if counts.opt_outs_undone + counts.answers_undone + counts.exemptions_undone + counts.exemptions_uncertain > 0 {
         // Reference: An undo does not grant exemptions that were rejected or skipped in the meantime; import each
         // source's current file to get them.
-        diagnostics.push(reason!("undo_may_be_stricter").message(
+        diagnostics.push(reason!("undo_may_be_stricter").info(
             "an undo does not grant exemptions that were rejected or skipped as duplicates in the meantime; to get \
              those, import each source's current file afterward",
         ));

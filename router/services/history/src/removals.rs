@@ -84,7 +84,7 @@ impl History {
         let count = if is_first { removed.saturating_sub(restored) } else { 0 };
         let diagnostics = (count > 0).then(|| {
             // Reference: Some opt-outs do not return, because they were undone since, or removed before the upgrade.
-            reason!("undo_missed_opt_outs", count).message(format!(
+            reason!("undo_missed_opt_outs", count).warning(format!(
                 "opt-outs that do not return, because they were undone since or removed before the upgrade: {count}"
             ))
         });

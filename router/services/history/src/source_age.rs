@@ -23,7 +23,7 @@ impl History {
             Err(error) => {
                 // Reference: The file could not be compared with earlier imports of its source, so it may renew an
                 // outdated export.
-                return Some(reason!("source_history_unavailable", source).message(format!(
+                return Some(reason!("source_history_unavailable", source).warning(format!(
                     "this file was not compared with earlier imports of the source {source:?}, so it may renew an outdated export: {error}"
                 )));
             }
@@ -32,7 +32,7 @@ impl History {
         let Some((_, limit)) = sources.iter().find(|(name, _)| is_same_source(name, source)) else {
             return jobs.is_empty().then(|| {
                 // Reference: The source is new and has no maximum age, unlike another source; check its spelling.
-                reason!("source_without_max_age", source).message(format!(
+                reason!("source_without_max_age", source).warning(format!(
                     "the source {source:?} is new and has no maximum age, unlike {other:?}; check its spelling"
                 ))
             });
@@ -41,14 +41,14 @@ impl History {
             let date = limit.imported_on.to_string();
             // Reference: The import makes all exemptions of an overdue source apply again, even those that are not in
             // the file.
-            return Some(reason!("overdue_source_renewed", source, date).message(format!(
+            return Some(reason!("overdue_source_renewed", source, date).warning(format!(
                 "the source {source:?} was last imported on {date}, and this import makes all of its exemptions apply again, even those that are not in this file; if its regular job has stopped, replace the source with a full export"
             )));
         }
         let same = jobs.iter().filter(|job| !request.sha256.is_empty() && job.details.sha256 == request.sha256);
         let date = dnc_clock::utc_date(same.filter_map(|job| job.finished_ms).min()?).to_string();
         // Reference: An unchanged file renewed the maximum age of its source; check that its export still runs.
-        Some(reason!("unchanged_file_renewed_source", source, date).message(format!(
+        Some(reason!("unchanged_file_renewed_source", source, date).warning(format!(
             "this file is unchanged since {date}, but it renewed the maximum age of the source {source:?}; check that its export still runs"
         )))
     }

@@ -123,13 +123,13 @@ impl AbsentNumbers {
             true => (absent > 0).then(|| {
                 // Reference: Numbers that are no longer in the file lose all of their exemptions, which no undo
                 // restores.
-                reason!("absent_numbers_revoked", count = absent).message(format!(
+                reason!("absent_numbers_revoked", count = absent).warning(format!(
                     "absent numbers that lose all exemptions, which no undo restores: {absent}, of which {count} have one from another source"
                 ))
             }),
             false => (count > 0).then(|| {
                 // Reference: Some numbers are no longer in the file, but keep an exemption from another source.
-                reason!("absent_numbers_stay_exempt", count).message(format!(
+                reason!("absent_numbers_stay_exempt", count).warning(format!(
                     "numbers that are no longer in the file, but keep another exemption: {count} of {absent} ({sources})"
                 ))
             }),

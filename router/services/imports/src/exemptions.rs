@@ -148,7 +148,7 @@ pub fn read(
     if undated > 0 {
         notes.push(
             // Reference: Rows that have no date, or only a placeholder such as 1970-01-01, were skipped.
-            reason!("rows_without_date", count = undated).message(format!(
+            reason!("rows_without_date", count = undated).info(format!(
                 "rows skipped because they have no date, or only a placeholder such as 1970-01-01: {undated}"
             )),
         );
@@ -170,7 +170,7 @@ pub fn read(
         notes.push(
             // Reference: Some rows have already expired, and are treated as absent.
             reason!("rows_expired", count = expired.len())
-                .message(format!("rows that have expired and are treated as absent: {}", expired.len())),
+                .info(format!("rows that have expired and are treated as absent: {}", expired.len())),
         );
     }
 
@@ -181,7 +181,7 @@ pub fn read(
     };
     if let count @ 1.. = rows.iter().filter(has_lapsed).count() {
         // Reference: Some purchases or inquiries are too old to override the National DNC Registry.
-        notes.push(reason!("relationships_lapsed", count).message(format!(
+        notes.push(reason!("relationships_lapsed", count).info(format!(
             "purchases older than {purchase} months and inquiries older than {inquiry}, which do not override the National DNC Registry: {count}"
         )));
     }
@@ -192,7 +192,7 @@ pub fn read(
     if let count @ 1.. = rows.iter().filter(is_unclear).count() {
         // Reference: The purpose of some consents is read as what may be marketed; write `informational` for those that
         // allow no marketing.
-        notes.push(reason!("purpose_read_as_marketing", count).message(format!(
+        notes.push(reason!("purpose_read_as_marketing", count).warning(format!(
             "consents whose purpose is read as the goods or services that may be marketed: {count}; write informational for those that allow no marketing"
         )));
     }
@@ -201,7 +201,7 @@ pub fn read(
         notes.push(
             // Reference: Some rows name no brand or seller, and count for every brand.
             reason!("rows_without_brand", count = unbranded)
-                .message(format!("rows that name no brand or seller, and count for every brand: {unbranded}")),
+                .warning(format!("rows that name no brand or seller, and count for every brand: {unbranded}")),
         );
     }
     let mut skipped_consents: BTreeSet<PhoneNumber> = table.skipped_consents.into_iter().collect();

@@ -116,7 +116,7 @@ impl FieldMapper {
             |text: &String| !text.ends_with("00:00:00") && self.times.instant(text) == Err(LineError::TimeZoneMissing);
         if self.dates.keys().any(lacks_zone) {
             // Reference: The request times have no time zone, and are read as UTC; choose the zone if they are local.
-            warnings.push(reason!("request_times_in_utc").message(
+            warnings.push(reason!("request_times_in_utc").warning(
                 "request times have no time zone, and are read as UTC; if they are local, choose the zone, or earlier calls can be reported as violations",
             ));
         }
@@ -125,14 +125,14 @@ impl FieldMapper {
         if count > 0 {
             // Reference: Some request dates are invalid, ambiguous or in the future, so those opt-outs are dated today;
             // use YYYY-MM-DD.
-            warnings.push(reason!("request_dates_invalid", count).message(format!(
+            warnings.push(reason!("request_dates_invalid", count).warning(format!(
                 "{count} request dates are invalid, in the future, or ambiguous in day and month, so these opt-outs are \
                  dated today and keep the text in the custom field {UNPARSED_DATE_KEY}; use YYYY-MM-DD"
             )));
         }
         if let count @ 1.. = self.shortened {
             let message = format!("{count} names, notes or other cells are too long and are stored shortened");
-            warnings.push(reason!("values_shortened", count).message(message));
+            warnings.push(reason!("values_shortened", count).info(message));
         }
         Ok(warnings)
     }

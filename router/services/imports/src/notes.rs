@@ -102,7 +102,7 @@ impl ConsentNotes {
         };
         // Reference: Some consents have a note, which a person must read before a report can show the internal DNC list
         // as honored.
-        reason!("consent_notes_unread", count, columns, lines).message(format!(
+        reason!("consent_notes_unread", count, columns, lines).warning(format!(
             "consents with an unread note in {}: {count} ({place}); only plain objections are recognized, so someone must read each note once",
             columns.join(", ")
         ))

@@ -162,7 +162,7 @@ impl ApiKeys {
         if let (Some(old_expiry), None) = (old.expires_ms, expires_ms) {
             // Reference: The new API key never expires, although the old one did; rotate it again with an expiration if
             // it should.
-            created.notes.push(reason!("key_never_expires").message(format!(
+            created.notes.push(reason!("key_never_expires").warning(format!(
                 "the new key never expires, although the old one was set to expire at {}; to have it expire, \
                  rotate it again and keep or set the expiration",
                 dnc_clock::format_rfc3339(old_expiry)

@@ -20,7 +20,8 @@ fn read(cli: &DevCli, name: &str) -> Result<String> {
 async fn only_the_right_consent_or_a_current_landline_allows_an_autodialed_call() -> Result<()> {
     let cli = DevCli::start().await?;
     cli.expect_output(&format!("check {MOBILE}"), "would need written consent")?;
-    cli.run("policy set --hours off --consent enforce")?;
+    cli.run("policy set --consent enforce")?;
+    ensure!(!cli.try_run("policy set --hours off")?.1.contains("counts as wireless"), "a note about another policy");
     cli.run("policy defaults --channel voice --technology autodialer")?;
     cli.expect_output("policy defaults --purpose marketing", "counts as wireless")?;
     cli.check(&format!("{MOBILE} --technology manual"), "clear")?;
@@ -82,7 +83,7 @@ async fn closure_blocks_checks_but_not_scrubs_and_appears_in_report() -> Result<
     cli.run("policy defaults --technology manual")?;
     cli.expect_output("policy close Illinois --reason tornado --global", "closures block no call")?;
     cli.expect_output(&format!("check {MOBILE}"), "US-IL is closed to calls: tornado")?;
-    cli.expect_output("doctor", "the closure of US-IL blocks no call")?;
+    cli.expect_output("doctor", "the closure of Illinois blocks no call")?;
     let before_enforcement = jiff::Timestamp::now();
     cli.run("policy set --hours enforce")?;
     cli.expect_error(&format!("check {LANDLINE}"), "outside_hours")?;

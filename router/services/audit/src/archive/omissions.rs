@@ -41,7 +41,7 @@ impl Omissions {
     /// The same as [`Self::notes`], followed by the details of the first 10 gaps.
     pub fn notes_with_gaps(&self) -> Vec<Diagnostic> {
         // Reference: The audit log has a gap in the period, so records may be missing.
-        let gaps = self.gaps.iter().take(10).map(|gap| reason!("audit_gap").message(gap.to_string()));
+        let gaps = self.gaps.iter().take(10).map(|gap| reason!("audit_gap").warning(gap.to_string()));
         self.notes().into_iter().chain(gaps).collect()
     }
 
@@ -51,7 +51,7 @@ impl Omissions {
         if self.behind {
             notes.push(
                 reason!("archive_behind")
-                    .message("some records are not archived yet and are not included; see `dnc audit status`"),
+                    .warning("some records are not archived yet and are not included; see `dnc audit status`"),
             );
         }
         if let (Some((first, _)), Some((last, _))) = (self.expired.first(), self.expired.last()) {
@@ -59,23 +59,23 @@ impl Omissions {
             notes.push(
                 // Reference: Some audit records in the period were deleted at the end of their retention period.
                 reason!("records_expired", first_date = first.to_string(), last_date = last.to_string())
-                    .message(format!("some records {days} were deleted at the end of their retention period")),
+                    .warning(format!("some records {days} were deleted at the end of their retention period")),
             );
         }
         // Without counts, so that the pages of one search give the same notes.
         if self.erased_records > 0 {
             // Reference: Some audit records in the period were erased on request.
-            notes.push(reason!("records_erased").message(
+            notes.push(reason!("records_erased").warning(
                 "some records in the range were erased on request, and the log does not identify their phone numbers",
             ));
         }
         if !self.gaps.is_empty() {
-            notes.push(reason!("audit_gap").message("the log has a gap in the range, so records may be missing"));
+            notes.push(reason!("audit_gap").warning("the log has a gap in the range, so records may be missing"));
         }
         if self.recording_off {
             notes.push(
                 // Reference: Recording was off for a part of the period, so checks may be missing.
-                reason!("recording_off").message("recording was off for a part of the range, so checks may be missing"),
+                reason!("recording_off").warning("recording was off for a part of the range, so checks may be missing"),
             );
         }
         notes

@@ -32,14 +32,14 @@ impl BackupApi {
         let status = self.backups.status();
         let damage = if let Integrity::Damaged { damage, .. } = &status.integrity { Some(damage) } else { None };
         let problems = [
-            damage.map(|damage| reason!("backup_corrupt").message(damage.to_string())),
+            damage.map(|damage| reason!("backup_corrupt").warning(damage.to_string())),
             status.lost_key.as_ref().map(|key| {
-                reason!("backup_key_changed", key).message(format!("backup.key_file no longer has the saved key {key}"))
+                reason!("backup_key_changed", key).warning(format!("backup.key_file no longer has the saved key {key}"))
             }),
             // Reference: The change log cannot be written, so recent changes are not backed up; check the backup
             // location.
-            status.log_problem.as_ref().map(|message| reason!("change_log_failing").message(message)),
-            status.backup_problem.as_ref().map(|message| reason!("backup_failing").message(message)),
+            status.log_problem.as_ref().map(|message| reason!("change_log_failing").warning(message)),
+            status.backup_problem.as_ref().map(|message| reason!("backup_failing").warning(message)),
         ];
         let problems: Vec<_> = problems.into_iter().flatten().collect();
         let recovery_point_ms = match damage {

@@ -268,20 +268,20 @@ impl Replay {
         }
         if let Some(first) = scan.unreadable.first().filter(|_| !reaches_head) {
             let count = scan.unreadable.len();
-            self.warnings.push(reason!("change_log_corrupt", count, file = first).message(format!(
+            self.warnings.push(reason!("change_log_corrupt", count, file = first).warning(format!(
                 "{count} of the change log's files cannot be read, starting with {first}; their changes and erasures are missing"
             )));
         } else if self.target != RestoreTarget::Backup && spans.iter().any(|span| !reaches(&span.to)) {
             self.warnings.push(
                 // Reference: The change log has a gap, so some changes after the backup cannot be restored.
                 reason!("change_log_gap")
-                    .message("the change log has a gap; the changes after it were restored, but some are missing"),
+                    .warning("the change log has a gap; the changes after it were restored, but some are missing"),
             );
         } else if self.target != RestoreTarget::Backup && spans.is_empty() {
             self.warnings.push(
                 // Reference: The location has no change log for the cluster, so only the backup itself was restored.
                 reason!("change_log_missing")
-                    .message("the location has no change log for this cluster, so only the backup was restored"),
+                    .warning("the location has no change log for this cluster, so only the backup was restored"),
             );
         }
         let target_ms = match self.target {
@@ -289,7 +289,7 @@ impl Replay {
             RestoreTarget::Until(until_ms) if scan.was_clock_set_back(&spans, until_ms) => {
                 // Reference: The old cluster's clock was set back, so some changes from before the requested time were
                 // not restored.
-                self.warnings.push(reason!("clock_set_back").message(
+                self.warnings.push(reason!("clock_set_back").warning(
                     "the cluster's clock was set back, so some changes from before the requested time are dated after \
                      it, and were NOT restored",
                 ));

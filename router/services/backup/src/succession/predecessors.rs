@@ -135,7 +135,7 @@ impl Backups {
                     // The restore's own window covers what its source has logged since.
                     Err(Error::ChangesNotRestored { .. }) if id == restored => {}
                     Err(error) => {
-                        notes.push(error.reason().message(error.to_string()));
+                        notes.push(error.reason().warning(error.to_string()));
                         break;
                     }
                 }

@@ -102,7 +102,7 @@ impl Backups {
                 Ok(found) => rivals.extend(found),
                 Err(error) => {
                     let error = Error::PredecessorUnreadable { cluster: source, reason: error.to_string() };
-                    notes.push(error.reason().message(error.to_string()));
+                    notes.push(error.reason().warning(error.to_string()));
                 }
             }
         }
@@ -115,7 +115,7 @@ impl Backups {
                 let cluster_id = format!("{rival:032x}");
                 // Reference: Another cluster had already replaced the backup's cluster, and the opt-outs that were
                 // added there are not restored.
-                notes.push(reason!("source_already_replaced", cluster_id).message(format!(
+                notes.push(reason!("source_already_replaced", cluster_id).warning(format!(
                     "cluster {cluster_id} had already replaced this backup's cluster, and is now marked as replaced too; \
                      the opt-outs that were added there are NOT restored"
                 )));
@@ -155,7 +155,7 @@ impl Backups {
             _ if own.is_some_and(|head| is_original(&head, &self.options.place)) => None,
             // Reference: The old cluster could not be marked as replaced; restore again when its location is writable,
             // or make sure that it stays off.
-            Err(error) => Some(reason!("mark_not_written", cluster_id).message(format!(
+            Err(error) => Some(reason!("mark_not_written", cluster_id).warning(format!(
                 "cluster {cluster_id} could NOT be marked in its backup location ({error}); {risk}: restore again when \
                  the location is writable, or make sure that the cluster stays off"
             ))),
@@ -163,14 +163,14 @@ impl Backups {
             Ok(Some(head)) if is_original(&head, location) => None,
             // Reference: The location may be a mirror, where the old cluster does not look for its mark; restore from
             // the original, or make sure that it stays off.
-            Ok(Some(head)) if !head.location.is_empty() => Some(reason!("mark_in_mirror", cluster_id).message(format!(
+            Ok(Some(head)) if !head.location.is_empty() => Some(reason!("mark_in_mirror", cluster_id).warning(format!(
                 "this location may be a mirror: cluster {cluster_id} wrote to {}, and looks only there for the mark that \
                  it was replaced; {risk}: restore again from there, or make sure that it stays off",
                 head.location
             ))),
             // Reference: The old cluster is marked as replaced, but may never look for the mark; make sure that it
             // stays off.
-            Ok(_) => Some(reason!("mark_may_be_unseen", cluster_id).message(format!(
+            Ok(_) => Some(reason!("mark_may_be_unseen", cluster_id).warning(format!(
                 "cluster {cluster_id} is marked as replaced, but it has no readable change log here or ran release 0.3, so it may \
                  never look for the mark; {risk}: make sure that it stays off"
             ))),

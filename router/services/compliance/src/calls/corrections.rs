@@ -59,11 +59,11 @@ impl ComplianceService {
         let requests = count(&job, &[super::import::REQUESTS_COUNT]);
         // Reference: The calls of this import no longer count unless another import has them, but they stay in the
         // audit log.
-        let note = reason!("call_log_withdrawn", first_call, sha256 = job.details.sha256, sample = job.details.receipt).message("withdrawn calls no longer count, unless another import has them too; they stay in the audit log and the evidence");
+        let note = reason!("call_log_withdrawn", first_call, sha256 = job.details.sha256, sample = job.details.receipt).info("withdrawn calls no longer count, unless another import has them too; they stay in the audit log and the evidence");
         let (calls_withdrawn, rows_dismissed) = (count(&job, &["applied"]), count(&job, &["rejected", "skipped"]));
         let earlier = job.undo.as_ref().filter(|undo| undo.is_complete).map(|_| {
             // Reference: The call log import was already withdrawn or replaced.
-            reason!("call_log_already_withdrawn", id = job.id.to_string()).message(format!(
+            reason!("call_log_already_withdrawn", id = job.id.to_string()).info(format!(
                 "import {} was already withdrawn or replaced; the history has its replacement, if any",
                 job.id
             ))
@@ -71,14 +71,14 @@ impl ComplianceService {
         let warning = (requests > 0 && kept.is_none()).then(|| {
             // Reference: The withdrawn call log has requests not to be called, which still count; enter them as
             // opt-outs, or dismiss them.
-            reason!("call_requests_kept", count = requests).message(format!(
+            reason!("call_requests_kept", count = requests).warning(format!(
                 "this log has requests not to be called, which still count: {requests}; enter them as opt-outs, or dismiss them"
             ))
         });
         let original = job.details.replace.then(|| {
             // Reference: The import that this one replaced stays withdrawn; import that file again if its calls were
             // real.
-            reason!("replaced_log_stays_withdrawn").message(
+            reason!("replaced_log_stays_withdrawn").warning(
                 "the import that this one replaced stays withdrawn; if its calls were real, import that file again",
             )
         });

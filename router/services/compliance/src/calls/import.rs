@@ -121,7 +121,7 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
         if result.import_id.is_empty() && !dry_run && reader.requests + u64::from(reader.progress().unread_notes) > 0 {
             // Reference: The call log has no history record, so reports may miss its notes and requests not to be
             // called; import it again later.
-            result.diagnostics.push(reason!("call_requests_not_tracked").message(
+            result.diagnostics.push(reason!("call_requests_not_tracked").warning(
                 "this import has no history record, so reports may miss its notes and requests not to be called; import it again later",
             ));
         }
@@ -155,7 +155,7 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
         if !result.import_id.is_empty() && !cluster.finish(finish).await {
             result.diagnostics.push(
                 reason!("import_not_recorded")
-                    .message("this import is complete, but its history record may be unfinished"),
+                    .warning("this import is complete, but its history record may be unfinished"),
             );
         }
         if let Some((note, request)) = replacement {
@@ -171,7 +171,7 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
                 // Reference: The replaced call log had opt-outs that this one lacks, and they were taken back.
                 let note = reason!("replaced_opt_outs_undone", count);
                 result.diagnostics.push(
-                    note.message(format!(
+                    note.warning(format!(
                         "opt-outs that only the replaced import had, and that were taken back: {count}"
                     )),
                 );
@@ -277,11 +277,11 @@ impl<R: Read + Seek + Send + 'static> CallLog<R> {
         result.diagnostics.extend(
             // Reference: The response has only the first of the rejected rows.
             (rejects.is_truncated && self.max_reject_bytes > 0)
-                .then(|| reason!("rejects_truncated").message("only the first rejected rows are returned")),
+                .then(|| reason!("rejects_truncated").info("only the first rejected rows are returned")),
         );
         result.diagnostics.extend(
             // Reference: The file changed nothing; check that it is the right file.
-            (result.valid == 0).then(|| reason!("nothing_applied").message("the file has no valid outbound calls")),
+            (result.valid == 0).then(|| reason!("nothing_applied").warning("the file has no valid outbound calls")),
         );
         let result = UploadResult {
             columns: table
@@ -330,53 +330,48 @@ fn notes(total: &ReportCallsResponse, unread: u64, inbound: u64) -> Vec<Diagnost
     let (unread_rows, lost) = (total.unread_rows.saturating_sub(inbound), unread.saturating_sub(total.unread_rows));
     let counts = [
         // Reference: Some calls went to a number that was LISTED at the time.
-        (listed, reason!("calls_to_listed_numbers", count = listed), "calls to a number that was LISTED at the time"),
+        (listed, reason!("calls_to_listed_numbers", count = listed).warning("calls to a number that was LISTED at the time")),
         // Reference: Some rows are attempts that were not dialed, such as blocked ones, and do not count as calls.
         (
             not_dialed,
-            reason!("calls_not_dialed", count = not_dialed),
-            "attempts that were not dialed, and are not calls",
+            reason!("calls_not_dialed", count = not_dialed).info("attempts that were not dialed, and are not calls"),
         ),
         // Reference: Some calls were already reported, and count once.
-        (repeated, reason!("calls_repeated", count = repeated), "calls that were already reported, and count once"),
+        (repeated, reason!("calls_repeated", count = repeated).info("calls that were already reported, and count once")),
         (
             changed,
             // Reference: Some calls were already reported with other facts, and both reports count unless an import is
             // withdrawn.
-            reason!("calls_changed", count = changed),
-            "calls that were already reported with other facts or in another time zone (both reports are kept, and each counts unless its import is withdrawn)",
+            reason!("calls_changed", count = changed).warning("calls that were already reported with other facts or in another time zone (both reports are kept, and each counts unless its import is withdrawn)"),
         ),
         (
             not_compared,
             // Reference: Some calls were not compared with earlier imports, which the compliance report will do.
-            reason!("calls_not_compared", count = not_compared),
-            "calls that only the report will compare with earlier imports",
+            reason!("calls_not_compared", count = not_compared).info("calls that only the report will compare with earlier imports"),
         ),
         (
             unread_rows,
             // Reference: Some call log rows were rejected or skipped, and the report counts them until they are fixed
             // or dismissed.
-            reason!("call_rows_unread", count = unread_rows),
-            "rejected and skipped rows, which the report counts until they are fixed or dismissed",
+            reason!("call_rows_unread", count = unread_rows).warning("rejected and skipped rows, which the report counts until they are fixed or dismissed"),
         ),
         (
             lost,
             // Reference: The report cannot count the rejected and skipped rows, because the cluster's upgrade is not
             // finished.
-            reason!("call_rows_not_recorded", count = lost),
-            "rejected and skipped rows that the report cannot count, because the cluster's upgrade is not finished",
+            reason!("call_rows_not_recorded", count = lost).warning("rejected and skipped rows that the report cannot count, because the cluster's upgrade is not finished"),
         ),
     ];
     let counts = counts
         .into_iter()
-        .filter(|(count, ..)| *count > 0)
-        .map(|(count, reason, text)| reason.message(format!("{text}: {count}")));
+        .filter(|(count, _)| *count > 0)
+        .map(|(count, note)| Diagnostic { message: format!("{note}: {count}"), ..note });
     // With daily lists, that is so for most calls of a weekly log, and the report uses their checks.
     let undetermined = total.undetermined.iter().filter(|(cause, _)| *cause != UndeterminedCause::ListDeleted.as_str());
     let undetermined = undetermined.map(|(cause, count)| {
         let reason = UndeterminedCause::parse(cause).map_or(cause.as_str(), |parsed| parsed.explanation());
         // Reference: Some calls cannot be evaluated, for the cause in `doubt`.
-        reason!("calls_undetermined", count, doubt = cause).message(format!(
+        reason!("calls_undetermined", count, doubt = cause).info(format!(
             "calls that cannot be determined unless they were reported before, because {reason}: {count}"
         ))
     });

@@ -366,7 +366,7 @@ impl RowReader {
                 self.unclear_addresses,
                 // Reference: The location of some calls is unreadable or differs between columns, so their calling
                 // hours are not known.
-                reason!("call_addresses_unclear", count = self.unclear_addresses).message(
+                reason!("call_addresses_unclear", count = self.unclear_addresses).warning(
                     "calls whose location is not understood, or differs between columns, so that their calling hours are not known",
                 ),
             ),
@@ -374,27 +374,27 @@ impl RowReader {
                 self.unread_notes.into(),
                 // Reference: Some rows have a note or an unknown result, which a person must read for requests not to
                 // be called.
-                reason!("call_notes_unread", count = self.unread_notes).message(
+                reason!("call_notes_unread", count = self.unread_notes).warning(
                     "rows with a note or an unknown result, which a person must read for requests not to be called, before a report can show the internal DNC list as honored",
                 ),
             ),
             (
                 self.inbound,
                 // Reference: Inbound and internal calls were skipped.
-                reason!("calls_skipped", count = self.inbound).message("inbound and internal calls skipped"),
+                reason!("calls_skipped", count = self.inbound).info("inbound and internal calls skipped"),
             ),
             (
                 self.ambiguous_times,
                 // Reference: Some times are in the hour that repeats when clocks are set back, and are read as the
                 // first one.
                 reason!("ambiguous_times", count = self.ambiguous_times)
-                    .message("times in the hour that repeats when clocks are set back, read as the first"),
+                    .info("times in the hour that repeats when clocks are set back, read as the first"),
             ),
             (
                 self.times_without_seconds,
                 // Reference: Some times have no seconds, so their order with a check or opt-out in the same minute is
                 // not known.
-                reason!("times_without_seconds", count = self.times_without_seconds).message(
+                reason!("times_without_seconds", count = self.times_without_seconds).info(
                     "times without seconds, whose order with a check or opt-out in the same minute is not known",
                 ),
             ),
@@ -409,18 +409,18 @@ impl RowReader {
             let field = field.name();
             // Reference: Some values were too long or not understood, so they are shortened, omitted or treated as
             // unknown.
-            (*count, reason!("values_shortened", count, field).message(format!("{field} values that are {problem}")))
+            (*count, reason!("values_shortened", count, field).info(format!("{field} values that are {problem}")))
         });
         let span = self.span.map(|(first, last)| {
             // Reference: This note gives the period from the first call in the log to the last.
             reason!("call_period", first = first.to_string(), last = last.to_string())
-                .message(format!("the calls are from {first} to {last}"))
+                .info(format!("the calls are from {first} to {last}"))
         });
         let unknown = (!self.unknown_dispositions.is_empty()).then(|| {
             let values = Vec::from_iter(self.unknown_dispositions.iter().map(|(value, _)| value));
             let lines = self.unknown_dispositions.iter().map(|(value, line)| format!("{value:?} (line {line})"));
             // Reference: Some dispositions are not known; say once what each one means.
-            reason!("dispositions_unknown", values).message(format!(
+            reason!("dispositions_unknown", values).warning(format!(
                 "do these dispositions mean that the person asked not to be called? {}",
                 Vec::from_iter(lines).join(", ")
             ))
@@ -429,7 +429,7 @@ impl RowReader {
             .into_iter()
             .chain(truncated)
             .filter(|(count, _)| *count > 0)
-            .map(|(count, note)| note.reason().message(format!("{note}: {count}")))
+            .map(|(count, note)| Diagnostic { message: format!("{note}: {count}"), ..note })
             .chain(unknown)
             .chain(span)
             .collect()

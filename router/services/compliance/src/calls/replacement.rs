@@ -114,7 +114,7 @@ impl ReplacedImport {
             )));
         }
         // Reference: The replaced import is withdrawn, so its calls no longer count, but they stay in the audit log.
-        Ok(reason!("call_log_replaced", id).message(format!(
+        Ok(reason!("call_log_replaced", id).info(format!(
             "import {id} is withdrawn; its calls ({calls}) and its rejected and skipped rows ({unread_rows}) no longer count, but stay in the audit log and the evidence"
         )))
     }

@@ -69,19 +69,19 @@ pub fn notes(count: u64, total: &v1::ReportCallsResponse, (is_dry_run, no_opt_ou
     if count > 0 && (no_opt_outs || (!is_dry_run && entered + outranked == 0)) {
         // Reference: The call log has requests not to be called that added no opt-out, so those numbers can be CLEAR;
         // enter them.
-        notes.push(reason!("call_requests_not_entered", count).message(format!(
+        notes.push(reason!("call_requests_not_entered", count).warning(format!(
             "requests not to be called that add NO opt-out, so that their numbers can still be CLEAR: {count}"
         )));
     } else if let count @ 1.. = if is_dry_run { count } else { entered } {
         let state = if is_dry_run { "would become" } else { "are now" };
         // Reference: The log's requests not to be called become opt-outs, dated at their calls.
         let note = reason!("call_requests_entered", count);
-        notes.push(note.message(format!("requests not to be called, which {state} opt-outs: {count}")));
+        notes.push(note.info(format!("requests not to be called, which {state} opt-outs: {count}")));
     }
     notes.extend((outranked > 0).then(|| {
         // Reference: Some requests not to be called add no opt-out, because the person has opted in again since.
         reason!("call_requests_outranked", count = outranked)
-            .message(format!("requests that add no opt-out, because the person opted in again later: {outranked}"))
+            .info(format!("requests that add no opt-out, because the person opted in again later: {outranked}"))
     }));
     notes
 }

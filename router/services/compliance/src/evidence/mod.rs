@@ -169,7 +169,7 @@ impl ComplianceService {
                     // Reference: Opt-outs and exemptions from before the audit log could not be read, so the evidence
                     // may lack them.
                     reason!("earlier_entries_unavailable")
-                        .message("opt-outs and exemptions from before the audit log could not be read"),
+                        .warning("opt-outs and exemptions from before the audit log could not be read"),
                 ),
             }
             let mut proofs = Vec::new();
@@ -337,9 +337,11 @@ impl Dossier {
         });
         if let count @ 1.. = undialed.saturating_sub(MAX_REPEATS_SHOWN) {
             // Reference: Later attempts that were not dialed are not shown; request a shorter period.
-            self.omissions.push(reason!("undialed_attempts_omitted", count).message(format!(
-                "{count} later attempts that were not dialed are not shown; request a shorter range"
-            )));
+            self.omissions.push(
+                reason!("undialed_attempts_omitted", count).info(format!(
+                    "{count} later attempts that were not dialed are not shown; request a shorter range"
+                )),
+            );
         }
         let calls = self.assessed_calls.iter().chain(self.withdrawn.iter().map(|(call, _)| call));
         let imports =
@@ -362,7 +364,7 @@ impl Dossier {
         match repeats.len() {
             count if count > MAX_REPEATS_SHOWN => {
                 // Reference: Repeated reports of the same calls count toward their results, but are not shown; request a shorter period.
-                self.omissions.push(reason!("repeated_reports_omitted", count).message(format!(
+                self.omissions.push(reason!("repeated_reports_omitted", count).info(format!(
                     "{count} repeated reports of these calls were evaluated, but are not shown; request a shorter range"
                 )))
             }
@@ -387,9 +389,11 @@ impl Dossier {
         });
         if let count @ 1.. = checks.saturating_sub(space) {
             // Reference: Later checks that no call relied on are not shown; request a shorter period.
-            self.omissions.push(reason!("checks_omitted", count).message(format!(
-                "{count} later checks that no call relied on are not shown; request a shorter range"
-            )));
+            self.omissions.push(
+                reason!("checks_omitted", count).info(format!(
+                    "{count} later checks that no call relied on are not shown; request a shorter range"
+                )),
+            );
         }
         Ok(())
     }

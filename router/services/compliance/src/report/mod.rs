@@ -66,7 +66,7 @@ impl ComplianceService {
             let hint = if matches!(error, Error::TimedOut(_)) { "; allow more time with `audit_time_s`" } else { "" };
             // Reference: The report could not read the audit records, and `cause` is the code of that error.
             let diagnostic = reason!("audit_records_unreadable", cause = error.reason().code)
-                .message(format!("the audit records could not be read: {error}"));
+                .warning(format!("the audit records could not be read: {error}"));
             v1::AuditReport {
                 note: format!("{diagnostic}{hint}"),
                 diagnostic: Some(diagnostic),

@@ -480,7 +480,7 @@ impl Totals {
         let later = (archive.is_empty() && self.safe_harbor.lacks_opt_outs && self.report.calls > 0).then(|| {
             // Reference: Records from after the period may be missing, and could include an opt-out that predates a
             // call.
-            reason!("later_records_missing").message(
+            reason!("later_records_missing").warning(
                 "records from after the period may be missing, as after a restore, and could include an opt-out that predates a call",
             )
         });

@@ -177,9 +177,8 @@ impl Upload<'_> {
         self.tally.notes.extend((count > 0).then(|| {
             // Reference: Some numbers with a consent stay LISTED because of an earlier opt-out; remove it if the person
             // has opted in again.
-            reason!("opt_outs_outrank_consent", count).message(format!(
-                "numbers that stay LISTED despite their consent, because of an earlier opt-out: {count}"
-            ))
+            reason!("opt_outs_outrank_consent", count)
+                .info(format!("numbers that stay LISTED despite their consent, because of an earlier opt-out: {count}"))
         }));
     }
 }

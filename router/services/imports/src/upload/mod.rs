@@ -136,7 +136,7 @@ impl<'a> Upload<'a> {
             // Reference: A part of the file's effect could not be determined, and the message says which.
             Err(error) => self.tally.notes.push(
                 reason!("effect_unknown")
-                    .message(format!("the effect of this file is unknown: {}", error.full_message())),
+                    .warning(format!("the effect of this file is unknown: {}", error.full_message())),
             ),
         }
     }
@@ -148,13 +148,13 @@ impl<'a> Upload<'a> {
             let count = tally.exemptions_ended;
             let message = format!("exemptions that these opt-outs ended: {}", dnc_core::base::digits::thousands(count));
             // Reference: The imported opt-outs ended some exemptions.
-            tally.notes.push(reason!("exemptions_ended", count).message(message));
+            tally.notes.push(reason!("exemptions_ended", count).info(message));
         }
         if let count @ 1.. = tally.recent {
             let lines: Vec<String> = tally.recent_lines.iter().map(u64::to_string).collect();
             let more = if count > lines.len() as u64 { ", and more" } else { "" };
             // Reference: An undated file removed opt-outs from the last 30 days; undo it if the file is older than they are.
-            tally.notes.push(reason!("recent_opt_outs_removed", count, lines).message(format!(
+            tally.notes.push(reason!("recent_opt_outs_removed", count, lines).warning(format!(
                 "opt-outs from the last 30 days that this undated file removed: {count} (line {}{more}); undo it if the file is older than they are",
                 lines.join(", ")
             )));
@@ -163,7 +163,7 @@ impl<'a> Upload<'a> {
             return;
         }
         if tally.removed + tally.refusals == 0 && (is_removal || tally.acknowledged == 0) {
-            tally.notes.push(reason!("nothing_applied").message("this file changed nothing"));
+            tally.notes.push(reason!("nothing_applied").warning("this file changed nothing"));
         }
         let request = v1::FinishImportRecordRequest {
             import_id: tally.import_id.clone(),
@@ -179,5 +179,5 @@ impl<'a> Upload<'a> {
 }
 
 fn not_recorded(consequence: &str, error: &Error) -> Diagnostic {
-    reason!("import_not_recorded").message(format!("this import {consequence}: {}", error.full_message()))
+    reason!("import_not_recorded").warning(format!("this import {consequence}: {}", error.full_message()))
 }

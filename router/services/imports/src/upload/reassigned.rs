@@ -39,7 +39,7 @@ impl Upload<'_> {
         tally.notes.extend(date.filter(|[first, last]| first != last).map(|[first, last]| {
             // Reference: The date in the file's name differs from the specified one, so each answer counts as of the
             // stricter date.
-            reason!("answer_dates_differ").message(format!(
+            reason!("answer_dates_differ").info(format!(
                 "the file's name has another date, so disconnections \
                  count as of {last}, and other answers as of {first}"
             ))
@@ -105,7 +105,7 @@ fn read(
     let (mut rows, mut undated) = (Vec::new(), 0);
     tally.notes.extend(tables.iter().flat_map(|table| table.diagnostics()).chain(warning));
     tally.notes.extend(tables.iter().any(|table| table.ends_mid_line).then(|| {
-        reason!("last_line_truncated").message("the last line has no line ending; check that the download is complete")
+        reason!("last_line_truncated").warning("the last line has no line ending; check that the download is complete")
     }));
     file.content.rewind()?;
     for_each_record(file, &mut |record| {
@@ -167,12 +167,12 @@ fn notes(rows: &[Row], undated: usize) -> Vec<Diagnostic> {
     notes.extend((count(AnswerKind::Yes) > count(AnswerKind::No).max(10)).then(|| {
         // Reference: Most answers are yes, which is unusual; check that yes means disconnected in this file.
         reason!("answers_mostly_yes")
-            .message("most answers are yes, which is unusual; check that yes means disconnected in this file")
+            .warning("most answers are yes, which is unusual; check that yes means disconnected in this file")
     }));
     notes.extend((undated > 0).then(|| {
         // Reference: Some answers lack the date that was asked about, so a yes ends every exemption up to the day of
         // the query, and a no covers no earlier one.
-        reason!("answers_undated", count = undated).message(format!(
+        reason!("answers_undated", count = undated).warning(format!(
             "answers without the date that was asked about: {undated}. A yes ends every exemption up to the day of the query, \
              and a no covers no earlier one"
         ))
@@ -180,7 +180,7 @@ fn notes(rows: &[Row], undated: usize) -> Vec<Diagnostic> {
     notes.extend((outdated > 0).then(|| {
         // Reference: Some answers predate the database's last update, so their numbers are due for another query.
         reason!("answers_outdated", count = outdated)
-            .message(format!("answers from before the database's last update, whose numbers are due again: {outdated}"))
+            .info(format!("answers from before the database's last update, whose numbers are due again: {outdated}"))
     }));
     notes
 }
@@ -192,7 +192,7 @@ fn effect_notes(rows: &[Row], ended: u64, kept: u64) -> impl Iterator<Item = Dia
         (kept > 0).then(|| {
             // Reference: Some exemptions stay because they are dated after the file's dates, but they may be the
             // previous subscriber's.
-            reason!("later_exemption_stays", count = kept).message(format!(
+            reason!("later_exemption_stays", count = kept).warning(format!(
                 "exemptions that stay because they are dated after the file's \
                  dates, but may be the previous subscriber's: {kept}"
             ))
@@ -200,7 +200,7 @@ fn effect_notes(rows: &[Row], ended: u64, kept: u64) -> impl Iterator<Item = Dia
         (ended + kept == 0 && count(AnswerKind::Yes) > 0).then(|| {
             // Reference: No number with a yes has an active exemption; check the tenant, unless you imported these
             // answers before.
-            reason!("answers_match_nothing").message(
+            reason!("answers_match_nothing").warning(
                 "no number with a yes has an active exemption; unless \
                  you imported these before, check the tenant",
             )
@@ -208,7 +208,7 @@ fn effect_notes(rows: &[Row], ended: u64, kept: u64) -> impl Iterator<Item = Dia
         (deactivated >= 10 && ended * 2 > deactivated).then(|| {
             // Reference: Most of the deactivated numbers have an exemption, which is unusual; check that this is a
             // carrier's file.
-            reason!("deactivations_mostly_exempt").message(
+            reason!("deactivations_mostly_exempt").warning(
                 "most of these numbers have an exemption, which \
                  is unusual; check that this is a carrier's file",
             )

@@ -26,7 +26,7 @@ impl Upload<'_> {
             Ok(active) => self.tally.notes.extend(settle_dates(&mut refusals, &active, &job.source)),
             Err(error) => self.tally.notes.push(
                 reason!("effect_unknown")
-                    .message(format!("people who said no may keep a later consent: {}", error.full_message())),
+                    .warning(format!("people who said no may keep a later consent: {}", error.full_message())),
             ),
         }
         let requests = refusals.iter().filter(|refusal| refusal.do_not_call).count();
@@ -44,7 +44,7 @@ impl Upload<'_> {
                 // A dry run also works without a cluster.
                 Err(error) if job.dry_run => {
                     self.tally.notes.push(
-                        reason!("effect_unknown").message(format!(
+                        reason!("effect_unknown").warning(format!(
                             "the effect of this file's refusals is unknown: {}",
                             error.full_message()
                         )),
@@ -66,7 +66,7 @@ impl Upload<'_> {
         let columns = Vec::from_iter(file.refusing_columns.iter().cloned());
         self.tally.notes.extend((count > 0).then(|| {
             // Reference: Some numbers refuse calls in the file, which ends their exemptions from any source.
-            reason!("consent_refused", count, ended, columns).message(format!(
+            reason!("consent_refused", count, ended, columns).info(format!(
                 "numbers that refuse calls in {}: {count}; exemptions from any source that they {verb}: {ended}",
                 columns.join(", ")
             ))
@@ -75,11 +75,11 @@ impl Upload<'_> {
             let state = if job.dry_run { "would become" } else { "are now" };
             // Reference: The file's rows that say not to call become opt-outs.
             let note = reason!("do_not_call_entered", count);
-            self.tally.notes.push(note.message(format!("rows that say not to call, which {state} opt-outs: {count}")));
+            self.tally.notes.push(note.info(format!("rows that say not to call, which {state} opt-outs: {count}")));
         } else if let count @ 1.. = if is_entered { 0 } else { requests } {
             // Reference: Some people asked not to be called, but this exemption import adds no opt-out; import those rows
             // as opt-outs too.
-            self.tally.notes.push(reason!("do_not_call_without_opt_out", count).message(format!(
+            self.tally.notes.push(reason!("do_not_call_without_opt_out", count).warning(format!(
                 "people who asked not to be called, and can still be CLEAR, because this import adds no opt-out: {count}; import these rows as opt-outs too"
             )));
         }
@@ -97,14 +97,14 @@ impl Upload<'_> {
                 let count = active.iter().filter(is_own).count();
                 // Reference: Rows that were skipped for their status still have a consent from an earlier import; replace
                 // the source to withdraw it.
-                let note = reason!("skipped_consents_active", count).message(format!(
+                let note = reason!("skipped_consents_active", count).warning(format!(
                     "consents from earlier imports that stay active, although their rows are now skipped for their status: {count}"
                 ));
                 (count > 0).then_some(note)
             }
             Err(error) => Some(
                 reason!("effect_unknown")
-                    .message(format!("skipped rows may keep an earlier consent: {}", error.full_message())),
+                    .warning(format!("skipped rows may keep an earlier consent: {}", error.full_message())),
             ),
         };
         self.tally.notes.extend(note);
@@ -125,13 +125,13 @@ impl Upload<'_> {
             Err(error) => {
                 let message =
                     format!("people who said no may keep a consent for another brand: {}", error.full_message());
-                return self.tally.notes.push(reason!("effect_unknown").message(message));
+                return self.tally.notes.push(reason!("effect_unknown").warning(message));
             }
         };
         self.tally.notes.extend((count > 0).then(|| {
             // Reference: Some numbers keep a consent for a different brand than the one that they refused; correct the
             // file if both names mean the same brand.
-            reason!("other_brand_consent_stays", count).message(format!(
+            reason!("other_brand_consent_stays", count).warning(format!(
                 "numbers that keep a consent for another brand than the one that they refused: {count}; if both names mean the same brand, correct the file and import it again"
             ))
         }));
@@ -159,7 +159,7 @@ fn settle_dates(refusals: &mut [v1::ConsentRefusal], active: &[v1::Exemption], s
     }
     (!outdated.is_empty()).then(|| {
         // Reference: Some numbers keep a consent that is dated after their refusal; check the dates of those rows.
-        reason!("later_consent_stays", count = outdated.len()).message(format!(
+        reason!("later_consent_stays", count = outdated.len()).warning(format!(
             "numbers that keep a consent dated after their no: {}; if a row's date is not that of the no, clear that date and import again",
             outdated.len()
         ))

@@ -28,7 +28,7 @@ impl ListsApi {
         let mut retired = to_proto(&self.registries.retire(&request.registry).await?);
         if before.state != retired.state && before.numbers > 0 {
             let note = reason!("numbers_unlisted", registry = before.name, count = before.numbers)
-                .message(format!("numbers no longer listed by {}: {}", before.name, before.numbers));
+                .info(format!("numbers no longer listed by {}: {}", before.name, before.numbers));
             retired.notes.insert(0, note.to_string());
             retired.diagnostics.insert(0, note);
         }

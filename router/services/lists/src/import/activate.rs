@@ -64,13 +64,13 @@ fn unlisted_notes(registry: &Registry, target: VersionId, content: &ContentSumma
     let lost_count = current.additions.keys().filter(|number| !content.additions.contains_key(number)).count();
     let lost_note = (lost_count > 0).then(|| {
         // Reference: Numbers that were added manually are not in this list version; add them again.
-        reason!("additions_lost", count = lost_count).message(format!(
-            "WARNING: {lost_count} numbers that were added manually are not kept in this version; add them again"
+        reason!("additions_lost", count = lost_count).warning(format!(
+            "{lost_count} numbers that were added manually are not kept in this version; add them again"
         ))
     });
     // Reference: The change ended the listing of some numbers by this registry.
     [reason!("numbers_unlisted", registry = registry.name)
-        .message(format!("numbers no longer listed by {}: {count}", registry.name))]
+        .info(format!("numbers no longer listed by {}: {count}", registry.name))]
     .into_iter()
     .chain(lost_note)
     .collect()

@@ -115,7 +115,7 @@ pub fn remove(additions: &mut Additions, blocks: &Blocks) -> (Settled, Option<Di
     let note = (!others.is_empty()).then(|| {
         // Reference: Some numbers were not removed, because the vendor's list has them or they were never added
         // manually.
-        reason!("numbers_not_removed", count = others.len()).message(format!(
+        reason!("numbers_not_removed", count = others.len()).warning(format!(
             "{} of the numbers were not removed, because the vendor's list has them or they were never added manually",
             others.len()
         ))

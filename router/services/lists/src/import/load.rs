@@ -350,7 +350,7 @@ impl Imports {
             parsed.notes.push(
                 // Reference: The next full list will drop the numbers that were just added.
                 reason!("additions_not_kept")
-                    .message(format!("WARNING: the next full list will drop these numbers, because {cause}")),
+                    .warning(format!("the next full list will drop these numbers, because {cause}")),
             );
         }
         Ok(())
@@ -471,7 +471,7 @@ impl ParsedImport {
     fn notes(&self, skipped_deletions: u64, empty_areas: &[Area], unconfirmed: &BTreeSet<Area>) -> Vec<Diagnostic> {
         let skipped_note = (skipped_deletions > 0).then(|| {
             // Reference: Some deletions were skipped, because they are not newer than the active version.
-            reason!("deletions_skipped", count = skipped_deletions).message(format!(
+            reason!("deletions_skipped", count = skipped_deletions).info(format!(
                 "{skipped_deletions} deletions were skipped because they are not newer than the active version; those \
                  numbers are unchanged"
             ))
@@ -480,7 +480,7 @@ impl ParsedImport {
             empty_areas.iter().filter(|area| !unconfirmed.contains(area)).map(Area::to_string).collect();
         let empty_note = (!confirmed.is_empty()).then(|| {
             // Reference: The list has no numbers in some area codes, so it treats every number there as CLEAR.
-            reason!("area_codes_empty", areas = confirmed).message(format!(
+            reason!("area_codes_empty", areas = confirmed).warning(format!(
                 "the list has no numbers in {}, so it treats every number there as CLEAR",
                 confirmed.join(", ")
             ))

@@ -70,7 +70,7 @@ pub async fn write_activation(cluster: &SharedCluster, registry: &Registry, vers
         Ok(jobs) => jobs.into_iter().next().map(|job| job.details),
         Err(error) => {
             let message = format!("this list is active, but its activation has no history record: {error}");
-            return vec![reason!("import_not_recorded").message(message)];
+            return vec![reason!("import_not_recorded").warning(message)];
         }
     };
     // A list that was held below feature level 6 has no record.

@@ -195,7 +195,7 @@ fn outside_jurisdiction_note(jurisdiction: Jurisdiction, lists: &ParsedLists) ->
     (numbers > 0).then(|| {
         // Reference: Some numbers are outside the registry's jurisdiction; they are listed, but the list makes no other
         // number there CLEAR.
-        reason!("numbers_outside_jurisdiction", count = numbers).message(format!(
+        reason!("numbers_outside_jurisdiction", count = numbers).info(format!(
             "{numbers} of the numbers are outside {jurisdiction} ({}{more}): they are listed, but this list makes no \
              other number there CLEAR",
             shown.join(", ")
@@ -249,7 +249,7 @@ fn covers_everything(
     notes.push(
         // Reference: No coverage was specified, so the files are treated as the complete list for all area codes.
         reason!("covers_everything")
-            .message("no coverage was specified, so the files are treated as the complete list for all area codes"),
+            .info("no coverage was specified, so the files are treated as the complete list for all area codes"),
     );
     Ok(true)
 }

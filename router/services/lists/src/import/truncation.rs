@@ -127,7 +127,7 @@ pub fn notes(lists: &ParsedLists) -> Vec<Diagnostic> {
     if lists.ends_mid_line() {
         // Reference: A file has no final line ending, so the download may have been cut off.
         notes
-            .push(reason!("no_final_line_ending").message(
+            .push(reason!("no_final_line_ending").warning(
                 "a file has no final line ending; if the list has shrunk, the download may have been cut off",
             ));
     }
@@ -136,8 +136,8 @@ pub fn notes(lists: &ParsedLists) -> Vec<Diagnostic> {
     if !areas.is_empty() {
         // Reference: The list has no numbers in the highest exchanges of some area codes, as if it was cut off;
         // download it again.
-        notes.push(reason!("list_may_be_incomplete", areas).message(format!(
-            "WARNING: the list may be incomplete: it has no number in exchanges {HIGH_EXCHANGE} to 999 of area code \
+        notes.push(reason!("list_may_be_incomplete", areas).warning(format!(
+            "the list may be incomplete: it has no number in exchanges {HIGH_EXCHANGE} to 999 of area code \
              {}, as if the download was cut off. Missing numbers are CLEAR, so download the file again and compare \
              its size",
             areas.join(", ")
@@ -149,7 +149,7 @@ pub fn notes(lists: &ParsedLists) -> Vec<Diagnostic> {
 /// A warning if a file's last line was rejected as truncated. That line may not be among the few that a result names.
 pub fn last_line_note(lists: &ParsedLists) -> Option<Diagnostic> {
     let file = &lists.files.iter().flat_map(|file| &file.lists).find(|list| list.is_truncated)?.name;
-    Some(reason!("last_line_truncated", file).message(format!("WARNING: {file} may be truncated; download it again")))
+    Some(reason!("last_line_truncated", file).warning(format!("{file} may be truncated; download it again")))
 }
 
 /// The area codes whose numbers stop before the highest exchanges.

@@ -51,10 +51,8 @@ pub fn notes(registry: &Registry, uncovered: &[Area], today: Date) -> Vec<Diagno
             _ => reason!("coverage_gap", registry = name, areas = uncovered),
         };
         notes.push(
-            reason.message(format!(
-                "numbers in {} are UNKNOWN until registry {name} covers them",
-                format_areas(&uncovered)
-            )),
+            reason
+                .info(format!("numbers in {} are UNKNOWN until registry {name} covers them", format_areas(&uncovered))),
         );
     }
     notes.extend(
@@ -78,7 +76,7 @@ fn expired_note(registry: &Registry, coverage: &Coverage, today: Date) -> Option
     }?;
     let (name, oldest) = (&registry.name, coverage.oldest_list_date()?);
     // Reference: The registry's list has expired, so the numbers that it covers are UNKNOWN; load a newer one.
-    Some(reason!("list_expired", registry = name, date = oldest.to_string()).message(format!(
+    Some(reason!("list_expired", registry = name, date = oldest.to_string()).warning(format!(
         "the list in registry {name} has expired data, dated as early as {oldest}: {numbers} are UNKNOWN until \
          you load a newer list for them"
     )))
@@ -91,7 +89,7 @@ pub fn unconfirmed_note(registry: &str, areas: &BTreeSet<Area>) -> Option<Diagno
         let codes: Vec<String> = areas.iter().map(Area::to_string).collect();
         // Reference: The list has no numbers in some area codes, so numbers there are UNKNOWN; load a list that has
         // some, or force the load.
-        reason!("area_codes_unconfirmed", registry, areas = codes).message(format!(
+        reason!("area_codes_unconfirmed", registry, areas = codes).warning(format!(
             "the list in registry {registry} has no numbers in {}: numbers there are UNKNOWN until you load a \
              list that has some or, if none are listed there, force the load",
             codes.join(", ")

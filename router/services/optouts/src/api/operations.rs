@@ -19,15 +19,15 @@ impl OptOutsApi {
 
     pub(crate) async fn erase_number(
         &self,
-        _: &Call,
+        call: &Call,
         tenant: TenantId,
         request: v1::EraseNumberRequest,
     ) -> Result<v1::EraseNumberResponse> {
         // This fails under a legal hold, before any file is deleted.
         let mut response = self.suppressions.erase(tenant, request).await?;
         if let Some(files) = &self.scrub_results {
-            response.scrub_results = files.erase(tenant, response.dry_run).await?;
-        } else if self.suppressions.history().may_have_stored_results(tenant).await? {
+            files.erase(call, &mut response).await?;
+        } else if self.suppressions.history().may_have_stored_numbers(tenant).await? {
             let why = "this router has no scrub_results.location; erase the number through a router that has it";
             response.rests.push(v1::ErasureRest {
                 kind: "scrub_results".into(),
@@ -63,7 +63,7 @@ impl OptOutsApi {
         {
             // Reference: Nothing was revoked, and the number still has an active exemption; check the ID, or omit it to
             // revoke all.
-            notes.push(reason!("exemption_still_active").message(
+            notes.push(reason!("exemption_still_active").warning(
                 "nothing was revoked, and this number still has an active exemption; check the ID, or omit it to revoke all",
             ));
         }
@@ -74,7 +74,7 @@ impl OptOutsApi {
             notes.extend(others.map(|name| {
                 // Reference: Another tenant has an exemption for the number; name that tenant to revoke it.
                 reason!("exempt_for_other_tenant", tenant = name)
-                    .message(format!("tenant {name} has an exemption for this number; to revoke it, name that tenant"))
+                    .warning(format!("tenant {name} has an exemption for this number; to revoke it, name that tenant"))
             }));
         }
         Ok(v1::RevokeExemptionResponse {

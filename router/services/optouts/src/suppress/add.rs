@@ -66,7 +66,7 @@ impl Suppressions {
         (has_date && !self.cluster.wait_for_level(LEVEL_5).await).then(|| {
             // Reference: The opt-out is dated today, because request dates are not stored until the cluster's upgrade
             // is finished.
-            reason!("request_date_not_stored").message(
+            reason!("request_date_not_stored").warning(
                 "the request date was not stored, because the cluster's upgrade is not finalized; the opt-out is \
              dated today",
             )

@@ -159,7 +159,7 @@ impl Suppressions {
             // requests, undo the import and repeat it with `keep_opt_ins`.
             notes.insert(
                 reason!("opt_ins_reversed")
-                    .message("some rows block people who opted in again after the row's request date"),
+                    .warning("some rows block people who opted in again after the row's request date"),
             );
         }
         let result = BulkWriteResult { request_id, items: results, notes };

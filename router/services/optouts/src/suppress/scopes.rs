@@ -19,12 +19,12 @@ pub fn normalize(catalog: &Catalog, entry: &mut Suppression) -> Option<Diagnosti
     if !options.recognizes(&entry.scope) {
         entry.scope = Scope::Tenant;
         // Reference: The brand or campaign was not recognized, so the opt-out applies to the whole tenant.
-        return Some(reason!("scope_widened").message(WIDENED_WARNING));
+        return Some(reason!("scope_widened").warning(WIDENED_WARNING));
     }
     let is_narrow = matches!(entry.scope, Scope::Campaign(_)) && entry.origin == Origin::Consumer;
     // Reference: The consumer's opt-out applies to one campaign only, so other campaigns can still call the number.
     (is_narrow && !options.opt_outs_across_campaigns)
-        .then(|| reason!("campaign_only_opt_out").message(CAMPAIGN_ONLY_WARNING))
+        .then(|| reason!("campaign_only_opt_out").warning(CAMPAIGN_ONLY_WARNING))
 }
 
 /// Parses the scope of a removal. An unrecognized name is rejected, because it could be a typo of any declared name.

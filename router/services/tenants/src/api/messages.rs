@@ -74,7 +74,7 @@ fn tenant_notes(catalog: &Catalog, tenant: &Tenant) -> Vec<Diagnostic> {
     let undecided = catalog.registries.values().filter(|registry| tenant.is_undecided(registry));
     let overdue = tenant.options.exemption_sources.iter().filter(|(_, source)| source.is_overdue(clock::today()));
     let overdue = overdue.map(|(name, source)| {
-        reason!("exemption_source_overdue", source = name, date = source.imported_on.to_string()).message(format!(
+        reason!("exemption_source_overdue", source = name, date = source.imported_on.to_string()).warning(format!(
             "the exemptions of source {name:?} do not apply, because it has not been imported since {}; import it again",
             source.imported_on
         ))

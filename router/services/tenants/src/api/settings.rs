@@ -42,7 +42,7 @@ impl TenantsApi {
             if result.is_ok_and(|page| page.exemptions.is_empty() && page.cursor.is_empty()) {
                 // Reference: No exemption has this source yet; check its spelling.
                 let note = reason!("exemption_source_unused", source = search.source)
-                    .message(format!("no exemption has the source {:?} yet; check its spelling", search.source));
+                    .warning(format!("no exemption has the source {:?} yet; check its spelling", search.source));
                 settings.notes.push(note.to_string());
                 settings.diagnostics.push(note);
             }

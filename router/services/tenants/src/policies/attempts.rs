@@ -97,9 +97,9 @@ pub fn notes(view: &View, tenant: &Tenant) -> Vec<Diagnostic> {
         for law in from(RuleSource::BuiltIn).filter(|law| law.key() == rule.key() && law.max < rule.max) {
             let (id, place) = (content_id(rule), rule.state.map(String::from).unwrap_or_default());
             let message =
-                format!("WARNING: the global rule {id} replaces {law}, and allows calls that {} forbids", law.citation);
+                format!("the global rule {id} replaces {law}, and allows calls that {} forbids", law.citation);
             // Reference: A global rule replaces a built-in legal rule, and allows calls that the law forbids.
-            notes.push(reason!("rule_allows_forbidden_calls", rule = id, place).message(message));
+            notes.push(reason!("rule_allows_forbidden_calls", rule = id, place).warning(message));
         }
     }
     for rule in
@@ -108,14 +108,14 @@ pub fn notes(view: &View, tenant: &Tenant) -> Vec<Diagnostic> {
         notes.push(
             // Reference: An attempt limit applies to all campaigns, because the campaign that it names is not declared.
             reason!("attempt_campaign_undeclared")
-                .message(format!("the limit of {rule} applies to all campaigns, because that one is not declared")),
+                .warning(format!("the limit of {rule} applies to all campaigns, because that one is not declared")),
         );
     }
     if mode != PolicyMode::Enforce && !own.is_empty() {
         notes.push(
             // Reference: The tenant's attempt limits block no call, because that policy is not enforced.
             reason!("attempts_not_enforced")
-                .message("your attempt limits block no call, because that policy is not enforced"),
+                .warning("your attempt limits block no call, because that policy is not enforced"),
         );
     }
     if mode == PolicyMode::Off {
@@ -123,7 +123,7 @@ pub fn notes(view: &View, tenant: &Tenant) -> Vec<Diagnostic> {
     }
     // Reference: Attempt limits count gated and reported calls from when each limit was turned on; import your call log
     // to count earlier ones.
-    notes.push(reason!("attempts_counted").message(
+    notes.push(reason!("attempts_counted").info(
         "attempt limits count calls that pass the gate, a switch or SIP, and reported calls, from when each limit was \
          turned on; checks and scrubs reserve nothing. Import your call log to count earlier calls, even if \
          you imported it before",
@@ -131,7 +131,7 @@ pub fn notes(view: &View, tenant: &Tenant) -> Vec<Diagnostic> {
     if options.brands.spellings().len() == 0 {
         let message = "all brands share one count of attempts, because none is declared";
         // Reference: All brands share one count of attempts, because none is declared.
-        notes.push(reason!("attempt_names_undeclared").message(message));
+        notes.push(reason!("attempt_names_undeclared").info(message));
     }
     notes
 }

@@ -156,7 +156,7 @@ fn notes(view: &View, tenant: &Tenant, today: Date) -> Vec<Diagnostic> {
     {
         notes.push(
             reason!("closure_not_enforced")
-                .message("closures block no call of this tenant, because it does not enforce calling hours"),
+                .warning("closures block no call of this tenant, because it does not enforce calling hours"),
         );
     }
     let global = view.tenant(DEFAULT_TENANT_ID).into_iter().flat_map(|tenant| &tenant.options.global_rules.hours);
@@ -178,8 +178,8 @@ fn notes(view: &View, tenant: &Tenant, today: Date) -> Vec<Diagnostic> {
         {
             notes.push(
                 reason!("rule_allows_forbidden_calls", rule = content_id(rule), place = rule.jurisdiction.to_string())
-                    .message(format!(
-                        "WARNING: the global rule {} allows calls in {} that {} forbids",
+                    .warning(format!(
+                        "the global rule {} allows calls in {} that {} forbids",
                         content_id(rule),
                         rule.jurisdiction,
                         built_in.citation
@@ -193,14 +193,16 @@ fn notes(view: &View, tenant: &Tenant, today: Date) -> Vec<Diagnostic> {
     }
     if settings.defaults.technology.is_none() {
         // Reference: There is no default technology, so a call that names none counts as prerecorded and needs consent.
-        notes.push(reason!("default_technology_missing").message(
-            "there is no default technology, so a call that names none counts as prerecorded and needs consent",
-        ));
+        notes.push(
+            reason!("default_technology_missing").info(
+                "there is no default technology, so a call that names none counts as prerecorded and needs consent",
+            ),
+        );
     }
     if settings.consent == PolicyMode::Enforce && settings.defaults.channel.is_none() {
         // Reference: There is no default channel, so a call that names none also needs the consent that some states
         // require for a text.
-        notes.push(reason!("default_channel_missing").message(
+        notes.push(reason!("default_channel_missing").info(
             "there is no default channel, so a call that names none also needs the consent that some states require for a text",
         ));
     }
@@ -218,7 +220,7 @@ fn notes(view: &View, tenant: &Tenant, today: Date) -> Vec<Diagnostic> {
     let missing: Vec<_> = RegistryKind::ALL.into_iter().filter(lacks).map(RegistryKind::as_str).collect();
     if !missing.is_empty() {
         // Reference: Every number counts as wireless, because the tenant is not subscribed to current line type lists.
-        notes.push(reason!("line_types_missing", types = missing).message(format!(
+        notes.push(reason!("line_types_missing", types = missing).info(format!(
             "every number counts as wireless, because the tenant is not subscribed to a current list of type {}",
             missing.join(", ")
         )));

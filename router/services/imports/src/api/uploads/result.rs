@@ -15,7 +15,7 @@ pub fn to_result(
         tally
             .rejects
             .is_truncated
-            .then(|| reason!("rejects_truncated").message("only the first 1 MiB of rejected rows is returned")),
+            .then(|| reason!("rejects_truncated").info("only the first 1 MiB of rejected rows is returned")),
     );
     let line =
         |FailedLine { line, error, .. }| v1::UploadLine { line, error: error.to_string(), diagnostic: Some(error) };

@@ -30,16 +30,17 @@ pub fn list_date(
             (Some(given), Some(file_date)) if given != file_date => {
                 let older = given.min(file_date);
                 // Reference: The file's date differs from the specified one, so the older date is used.
-                notes.push(reason!("older_date_used", file = name, date = older.to_string()).message(format!(
+                notes.push(reason!("older_date_used", file = name, date = older.to_string()).info(format!(
                     "{name}: the file is dated {file_date}, but {given} was specified; using the older date, {older}"
                 )));
                 older
             }
             (Some(date), _) | (None, Some(date)) => date,
             (None, None) if must_declare => {
-                return Err(Error::Coverage(reason!("list_date_missing", file = name).message(format!(
-                    "{name}: the file name has no list date; add the date to the name, or specify it"
-                ))));
+                let proposed_date = period.map(|(first, _)| first.min(today).to_string()).unwrap_or_default();
+                return Err(Error::Coverage(reason!("list_date_missing", file = name, proposed_date).message(
+                    format!("{name}: the file name has no list date; add the date to the name, or specify it"),
+                )));
             }
             (None, None) if is_full => period.map_or(today, |(first, _)| first.min(today)),
             // A change list is no fresher than its latest change.

@@ -129,8 +129,8 @@ impl ImportScope {
             let (areas, date) = (Vec::from_iter(dates.keys().map(Area::to_string)), date.to_string());
             // Reference: Some area codes have few or no new numbers since an earlier list, so they keep its date;
             // download them again.
-            reason!("area_codes_unchanged", areas, date).message(format!(
-                "WARNING: these area codes have few or no new numbers since the list dated {date}, so they keep their date; download them again: {}",
+            reason!("area_codes_unchanged", areas, date).warning(format!(
+                "these area codes have few or no new numbers since the list dated {date}, so they keep their date; download them again: {}",
                 areas.join(", ")
             ))
         });
@@ -278,8 +278,8 @@ fn total_checksum(blocks: &[(BlockId, Block)]) -> u64 {
 fn unchanged_note(date: Date) -> Diagnostic {
     // Reference: The file has the same numbers as an earlier list, so it keeps that date; download the current list, or
     // confirm that it is unchanged.
-    reason!("list_unchanged", date = date.to_string()).message(format!(
-        "WARNING: this file's numbers are identical to the list dated {date}, or to most of it, so it keeps that date. \
+    reason!("list_unchanged", date = date.to_string()).warning(format!(
+        "this file's numbers are identical to the list dated {date}, or to most of it, so it keeps that date. \
          Download the current list or, if the publisher's list really is unchanged, import it again and confirm that"
     ))
 }
