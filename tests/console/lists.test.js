@@ -56,9 +56,8 @@ test(
     await go(tab, 'Overview');
     await sees(tab, 'You can call, but not everywhere');
     await sees(tab, 'Numbers in 202 are blocked, because the old list is not current.');
-    await sees(tab, 'The old list has expired for 1 of 2 area codes');
+    await sees(tab, 'Calls to numbers in 202 are blocked, because the old list expired 9 days ago.');
     await rowOf(tab, 'List ages', 'old list', '1 of 2 area codes expired', 'Expired: 202.').waitFor();
-    await sees(tab, 'Numbers in 202 are blocked until you upload a newer file');
     assert.doesNotMatch(await tab.innerText('main'), /dnc import/);
     await tab.getByRole('link', { name: 'Upload the list' }).click();
     await sees(tab, 'Upload the old list');
@@ -93,8 +92,11 @@ test('a state list is added, and loaded from a named column', '#/lists', async (
   await choose(tab, 'State', 'US-WY');
   await answer(tab, 'Add list');
   await sees(tab, 'Upload the Wyoming DNC list');
-  await fill(tab, { 'List date': day(), 'Area codes covered': '307', 'Phone columns': 'Listed' });
+  await fill(tab, { 'List date': day(), 'Area codes covered': '307' });
   await drop(tab, 'wyoming.csv', 'Contact,Listed\n3075550199,3075550100\n');
+  await choose(tab, 'Column “Listed”', 'phone_number');
+  await choose(tab, 'Column “Contact”', 'ignore');
+  await sees(tab, '1 number read');
   await press(tab, 'Load this list');
   await sees(tab, 'The Wyoming DNC list is active: 1 added');
   assert.equal(await cluster.verdict('3075550100'), 'LISTED');
@@ -145,7 +147,7 @@ test(
     const diagnostics = [
       { code: 'list_may_be_incomplete', message: 'any wording', params: { areas: ['201'] } },
       { code: 'of_a_later_release', message: 'WARNING: it is odd' },
-      { code: 'file_layout', message: 'a remark' },
+      { code: 'file_layout', level: 'info', message: 'a remark' },
     ];
     // The preview is the router's own, with these notes.
     const parameters = `registry=short&file_name=a.txt&list_date=${day()}&covers=201&dry_run=true`;
@@ -257,7 +259,7 @@ test('a list that was left in shadow is explained, and enforced with a button', 
   const isAllowed = async () => (await cluster.fetch('/api/v1/dnc/gate/2015550160')).status === 204;
   await until('the gate allows the call', isAllowed);
 
-  await followFinding(tab, 'The trial list is not enforced yet');
+  await followFinding(tab, 'on the trial list can get through, because it is not enforced yet');
   await sees(tab, 'It is in shadow mode: calls to its numbers are not blocked');
   await press(tab, 'Enforce the trial list');
   await answer(tab, 'Enforce');
@@ -272,7 +274,7 @@ test('a waiver is explained, and ended without ending the others', '#/rules', as
   await cluster.api('PATCH', '/dnc/registries/tx', { waivers });
   assert.equal(await cluster.verdict('2145550150'), 'CLEAR');
 
-  await followFinding(tab, 'The Texas DNC list is waived');
+  await followFinding(tab, 'Numbers on the Texas DNC list are not blocked in some area codes');
   await sees(tab, 'Reason: no calls to 214');
   await press(tab, 'End waiver for 214');
   await answer(tab, 'End waiver');
@@ -293,7 +295,7 @@ test('an expired area code does not hide the next one to expire', '#/rules', asy
 
   const next = 'Next to expire: 213, starting in 2 days.';
   await go(tab, 'Overview');
-  await sees(tab.locator('.facts li', { hasText: 'The aging list is about to expire for more area codes' }), next);
+  await sees(tab, 'Calls to numbers in 213 will be blocked when the aging list expires in 2 days.');
   await rowOf(tab, 'List ages', 'aging list', 'Expired: 312.', next).waitFor();
   await go(tab, 'DNC lists');
   await rowOf(tab, 'Lists', 'aging list', 'Expired: 312.', next).waitFor();

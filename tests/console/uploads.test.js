@@ -45,7 +45,7 @@ test(
 
     await drop(tab, 'next.csv', file);
     await press(tab, 'Use the layout “won-deals”');
-    await sees(tab.locator('.note.warn'), '0 would apply.');
+    await sees(tab.locator('.plain'), '0 would apply. Already on record: 1.');
     await tab.getByLabel('Lost', { exact: true }).check();
     await sees(tab, 'This adds 1 exemption. Already on record: 1.');
     await choose(tab, 'Saved layout', 'won-deals');
@@ -95,7 +95,7 @@ test(
 
     await openImport(tab, 'Exemptions and consent');
     await drop(tab, 'customers.csv', file);
-    await sees(tab, '0 would apply.');
+    await sees(tab.locator('.note.warn'), '0 would apply.');
     await press(tab, 'Import');
     await sees(tab.locator('.note.warn'), 'Imported 0 exemptions.');
 
@@ -150,19 +150,14 @@ test(
   },
 );
 
-test(
-  "History has a scrub's receipt, and says why its results are not kept",
-  '#/scrub',
-  async (tab) => {
-    await drop(tab, 'leads.csv', 'Name,Phone\nAl,2015550101\nBo,2015550150\n');
-    await press(tab, 'Scrub');
-    await sees(tab, 'The scrub is complete');
-    await go(tab, 'History');
-    await press(tab, 'Details of leads.csv');
-    await rowOf(tab, 'Blocked rows by list', /national|federal/i, '1').waitFor();
-    assert.equal(JSON.parse(await downloaded(tab, 'Download the receipt')).rows.total, 2);
-    await press(tab, 'Download the results');
-    await sees(tab, 'Scrub the file again for new results.');
-  },
-  { failing: /404/ },
-);
+test("History has a scrub's receipt, and offers no results that are not kept", '#/scrub', async (tab) => {
+  await drop(tab, 'leads.csv', 'Name,Phone\nAl,2015550101\nBo,2015550150\n');
+  await press(tab, 'Scrub');
+  await sees(tab, 'Results of leads.csv');
+  await go(tab, 'History');
+  await press(tab, 'Details of leads.csv');
+  await rowOf(tab, 'Rows by result', 'National DNC list', '50.0%').waitFor();
+  await tab.getByText('Details and other files').click();
+  assert.equal(JSON.parse(await downloaded(tab, 'Download the receipt')).rows.total, 2);
+  assert.equal(await tab.getByRole('button', { name: /Download the results|Mark as in use/ }).count(), 0);
+});

@@ -5,16 +5,10 @@ import { listName, sentence } from './words.js';
 
 /** @typedef {Partial<Record<Reason, string | ((params: Record<string, any>) => string)>>} Wordings */
 
-const phoneColumns = 'Use “Phone columns”. Every row is then read, whatever a flag or status column says.';
 const forceExemption = 'Ask the person who runs dnc to force this exemption.';
 
 /** Sentences that follow the message. Those for the preview grid are in upload/advice.js. @type {Wordings} */
 const ADVICE = {
-  unknown_format: phoneColumns,
-  unclear_rows: phoneColumns,
-  phone_column_not_found: phoneColumns,
-  phone_column_unclear: phoneColumns,
-  number_in_unread_column: phoneColumns,
   list_date_missing: 'Enter it in “List date”.',
   list_date_in_future: 'Enter it in “List date”.',
   coverage_missing: 'To do so, enter them in “Area codes covered”, or select “Covers all area codes”.',
@@ -65,7 +59,6 @@ const OPTIONAL_FIELDS = {
   covers: '“Area codes covered”',
   everywhere: '“Covers all area codes”',
   default_country: '“Default country code”',
-  csv_column: '“Phone columns”',
   header_row: '“Header row”',
 };
 

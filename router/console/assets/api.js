@@ -49,7 +49,7 @@ export async function request(route, options, read) {
   try {
     const ends = AbortSignal.any(signal ? [signal, deadline] : [deadline]);
     const answer = await (options.progress
-      ? upload(method, url, headers, /** @type {Blob} */ (body), ends, options.progress)
+      ? upload(method, url, headers, /** @type {Blob | FormData} */ (body), ends, options.progress)
       : fetch(url, { method, headers, body, signal: ends, cache: 'no-store', redirect: 'error' }));
     if (answer.status === 401 && options.key === undefined && key === session.key) session.refused(writes);
     if (!answer.ok) throw await refusal(answer);
@@ -75,7 +75,7 @@ export const call = (route, options = {}) => request(route, options, (answer) =>
 
 /**
  * Sends a file and reports the progress, which fetch cannot do. The response has no headers.
- * @param {string} method @param {URL} url @param {Headers} headers @param {Blob} body @param {AbortSignal} signal
+ * @param {string} method @param {URL} url @param {Headers} headers @param {Blob | FormData} body @param {AbortSignal} signal
  * @param {(fraction: number) => void} progress @returns {Promise<Response>}
  */
 function upload(method, url, headers, body, signal, progress) {

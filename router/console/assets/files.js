@@ -36,7 +36,7 @@ export function dropZone(text, files, take) {
     if (given.length) take(given, /** @type {HTMLFormElement} */ (input.closest('form')));
   };
   const names = files.length > 3 ? `${files.length} files` : files.map(({ name }) => name).join(', ');
-  return html`<label class="drop" @drop=${chosen}>${icon(files.length ? 'document' : 'upload')}
-    <b>${names || 'Drop a file here, or choose one'}</b>${text}
+  return html`<label class="drop ${files.length ? 'chosen' : ''}" @drop=${chosen}>${icon(files.length ? 'document' : 'upload')}
+    <b>${names || 'Drop a file here, or choose one'}</b>${files.length ? 'Drop or choose another to replace it.' : text}
     <input class="unseen" type="file" multiple @change=${chosen} /></label>`;
 }

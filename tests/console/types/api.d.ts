@@ -5,6 +5,7 @@ declare namespace Api {
     'DELETE /api/v1/dnc/exemptions/{phone}': RevokedExemptions;
     'DELETE /api/v1/dnc/keys/{id}': ApiKey;
     'DELETE /api/v1/dnc/layouts/{name}': DeleteLayoutResponse;
+    'DELETE /api/v1/dnc/leads/lists/{id}': LeadLists;
     'DELETE /api/v1/dnc/registries/{id}': Registry;
     'DELETE /api/v1/dnc/suppression/rules/{id}': Rule;
     'DELETE /api/v1/dnc/suppression/{phone}': RemovedSuppressions;
@@ -30,6 +31,7 @@ declare namespace Api {
     'GET /api/v1/dnc/hours/{phone}': CallingHours;
     'GET /api/v1/dnc/keys': Keys;
     'GET /api/v1/dnc/layouts': ListLayoutsResponse;
+    'GET /api/v1/dnc/leads/lists': LeadLists;
     'GET /api/v1/dnc/policies': Policies;
     'GET /api/v1/dnc/policies/law': LawTable;
     'GET /api/v1/dnc/readiness': Readiness;
@@ -82,6 +84,7 @@ declare namespace Api {
     'POST /api/v1/dnc/import': Import;
     'POST /api/v1/dnc/keys': CreatedKey;
     'POST /api/v1/dnc/keys/{id}/rotate': CreatedKey;
+    'POST /api/v1/dnc/leads/downloads/{id}/confirm': LeadLists;
     'POST /api/v1/dnc/policies/law/import': LawTableChange;
     'POST /api/v1/dnc/reassigned/upload': UploadResult;
     'POST /api/v1/dnc/registries': Registry;
@@ -122,6 +125,7 @@ declare namespace Api {
     'PUT /api/v1/cluster/server/not-replaced': ServerStorage;
     'PUT /api/v1/cluster/server/public-name': ServerCertificate;
     'PUT /api/v1/dnc/layouts/{name}': SavedLayout;
+    'PUT /api/v1/dnc/leads/lists/{id}': LeadList;
     'PUT /api/v1/dnc/registries/{id}/ftc': FtcConnection;
     'PUT /api/v1/dnc/reports/policy-document': PolicyDocument;
     'PUT /api/v1/dnc/rollout/{name}': RegistryStage;
@@ -158,6 +162,14 @@ declare namespace Api {
   }
   interface DeleteLayoutResponse {
     deleted: boolean;
+  }
+  interface LeadLists {
+    available: boolean;
+    blocked_since: string | null;
+    downloads: Array<LeadDownload>;
+    lists: Array<LeadList>;
+    newly_blocked: number;
+    unknown: number;
   }
   type Registry = RegistrySettings & {
     active_version: number | null;
@@ -841,6 +853,18 @@ declare namespace Api {
     layout?: Layout | null;
     name: string;
   }
+  interface LeadList {
+    checked_at: string | null;
+    confirmed: number;
+    file_name: string;
+    id: string;
+    in_use_since: string;
+    newly_blocked: number;
+    numbers: number;
+    problem?: string;
+    state: string;
+    unknown: number;
+  }
   interface FtcConnection {
     sync_id: string;
   }
@@ -862,8 +886,15 @@ declare namespace Api {
   type Param = string | number | Array<string>;
   interface Diagnostic {
     code: string;
+    level?: string;
     message: string;
     params: Record<string, Param>;
+  }
+  interface LeadDownload {
+    downloaded_at: string;
+    id: string;
+    list?: string;
+    numbers: number;
   }
   interface RegistrySettings {
     accessed_by?: string | null;
@@ -1645,6 +1676,7 @@ declare namespace Api {
     migrated?: number;
     not_entered?: number;
     removed: number;
+    undone?: number;
   }
   interface RecordGap {
     finding_id: string;

@@ -41,6 +41,8 @@ interface Entry {
 interface View {
   path: string;
   tab: string;
+  /** Replaces the entry's description. */
+  about: string;
   needs: Need[];
   load: () => Promise<{ default: (page: Page) => () => unknown }>;
 }
@@ -90,7 +92,7 @@ interface ListName {
   jurisdiction?: string;
 }
 
-type FileKind = 'opt_outs' | 'removals' | 'exemptions' | 'calls' | 'leads' | 'reassigned' | 'deactivations';
+type FileKind = 'opt_outs' | 'removals' | 'exemptions' | 'calls' | 'leads' | 'reassigned' | 'deactivations' | 'list';
 type Reader = import('../../../router/console/assets/upload/reader.js').Reader<unknown>;
 
 /** The router always sends a layout. */
@@ -154,7 +156,7 @@ interface RequestOptions {
   readOnly?: boolean;
   /** The route takes an Idempotency-Key. */
   idempotent?: boolean;
-  /** Receives the fraction of `body`, a file, that has been sent. */
+  /** Receives the fraction of `body` that has been sent. */
   progress?: (fraction: number) => void;
 }
 
@@ -165,10 +167,10 @@ interface ScrubReceipt {
   valid_until: string | null;
   valid_until_reason?: string | null;
   limits: string;
-  input: { name: string };
+  input: { name: string; sha256: string };
   tables: { phone_columns: string[] }[];
   rows: { total: number; clean: number; blocked: number; excluded?: number };
-  blocked_by_list?: Record<string, number>;
+  blocked_rows?: BlockedRows[];
   uncovered_area_codes?: Record<string, number>;
   blocked_by_reason: Record<string, number>;
   warnings?: { rows: number; finding: Api.Diagnostic }[];
@@ -178,6 +180,13 @@ interface ScrubReceipt {
   numbers_blanked: number;
   formulas_escaped: number;
   notes: string[];
+  diagnostics?: Api.Diagnostic[];
+}
+
+interface BlockedRows {
+  label: string;
+  reason: string;
+  rows: number;
 }
 
 interface CloudEvent {

@@ -8,7 +8,7 @@ const decide = `In the menu above the column, choose ${ONLY_ROWS} or “Ignore t
 const decideEach = `In the menu above each column marked “Needs a decision”, choose its meaning, ${ONLY_ROWS} or “Ignore this column”.`;
 const choosePhones = 'In the menus above the columns, mark the phone numbers that count, and ignore the others.';
 const chooseMeaning = 'Use the menu above the column. If the column names are wrong, correct “Header row”.';
-const chooseAgain = 'Correct the menus and settings above, or drop the file again to start over.';
+const chooseAgain = 'Correct the menus and “Reading options”, or drop the file again to start over.';
 const chooseLayout = 'Choose another “Saved layout”, or “None”.';
 const chooseSheet = 'You can choose one in “Sheet”.';
 const chooseOrder = 'If the date is right, set “Date order”.';
@@ -35,7 +35,7 @@ export const GRID_ADVICE = {
   consent_notes_unread: 'After reading them, choose “Mark as read” in the Report.',
   notes_unread: 'If a column never has requests, choose “Ignore this column” above it.',
   skipped_consents_active:
-    'To end them, import the whole file with “Withdraw this system’s exemptions that are not in the file”.',
+    'To end them, import the whole file with “Withdraw this system’s exemptions that are not in the file”, under “More options”.',
   rows_differ: `If only some count, choose ${ONLY_ROWS} in the menu above it.`,
   rows_withheld: 'If that column does not matter, choose “Ignore this column” above it.',
   opt_outs_outrank_consent: 'If they have opted in again, remove them from your internal DNC list.',
@@ -56,7 +56,6 @@ export const GRID_ADVICE = {
   header_missing: chooseMeaning,
   date_column_missing: 'Choose “Purchase date”, “Inquiry date” or “Consent date” in the menu above the dates.',
   opt_in_date_unused: 'To do so, choose “Opt-in date” in the menu above it.',
-  date_column_unused: 'To do so, choose “Date of the request” in the menu above it.',
   brand_column_unused: 'To do so, choose “Brand” in the menu above it.',
   looks_like_customers: 'Only if you are sure, choose “Ignore this column” in the menu above it.',
   refusals_ignored: `Choose ${ONLY_ROWS} in the menu above it.`,
@@ -93,6 +92,12 @@ export const GRID_ADVICE = {
 
 /** @param {Diagnostic} it */
 export const explainedInGrid = (it) => explainedWith(it, GRID_ADVICE);
+
+const READING_OPTION =
+  /“(Header row|Dial prefix|Default country code|Date order|Sheet|Saved layout|Basis of the dates)”/;
+
+/** Whether the advice for a diagnostic names one of the reading options. @param {Diagnostic} it */
+export const needsReadingOption = (it) => READING_OPTION.test(explainedInGrid({ ...it, message: '' }));
 
 /** Throws a failure again, with this advice if the file was refused. @param {unknown} error @returns {never} */
 export function advised(error) {

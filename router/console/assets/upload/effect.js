@@ -1,6 +1,7 @@
-// What an import would do, and what it did, in plain words. A result of zero is never green.
+// What an import would do, and what it did, in plain words. A file of which no row counts is a warning.
 
 import { count, some } from '../format.js';
+import { warningIf } from '../notes.js';
 import { html, note } from '../ui.js';
 
 /** A file that ends this many exemptions may be the wrong one, so the console asks again. */
@@ -24,12 +25,17 @@ const ENDING_REASONS = {
     'This file has many of your customers or people who gave consent. Continue only if they all asked not to be called. A customer file belongs under Exemptions and consent.',
   exemptions:
     'Rows of this file say that these people refused or withdrew consent. Their consent ends in every source.',
-  reassigned: 'This file says that these numbers were disconnected, so they may now belong to other people.',
   deactivations: 'Continue only if a carrier has deactivated every number in this file.',
 };
 
 /** @param {FileKind} kind */
 export const actionOf = (kind) => (kind === 'removals' ? 'Remove' : 'Import');
+
+/** Reassigned answers are meant to end exemptions. @param {FileKind} kind @param {number} [ended] */
+const endsMany = (kind, ended = 0) => kind !== 'reassigned' && ended >= MANY_EXEMPTIONS;
+
+/** Any other row that is superseded leaves its number blocked. @param {FileKind} kind @param {number} superseded */
+const dropsRequests = (kind, superseded) => kind === 'opt_outs' && superseded > 0;
 
 /** @param {unknown[]} sentences */
 const joined = (...sentences) => sentences.filter(Boolean).join(' ');
@@ -52,17 +58,21 @@ function consequences(
 export function expected(kind, { valid, rejected, removed, effect }) {
   const isUnknown = !effect && kind !== 'calls';
   const withdrawn = kind === 'exemptions' && removed;
-  const isDoubtful = effect && (!effect.applied || effect.exemptions_ended || effect.superseded || effect.rejected);
+  const isDoubtful =
+    effect &&
+    (!(effect.applied || effect.exemptions_ended || (kind !== 'removals' && effect.unchanged)) ||
+      effect.rejected ||
+      endsMany(kind, effect.exemptions_ended) ||
+      dropsRequests(kind, effect.superseded));
   const found = Number.isNaN(valid) ? 'Ready' : some(valid, NOUNS[kind]);
-  return note(
-    !valid || rejected || withdrawn || isUnknown || isDoubtful ? 'warn' : 'info',
-    html`<p>${found} to ${actionOf(kind).toLowerCase()}${rejected ? `, ${some(rejected, 'invalid row')}` : ''}.</p>`,
-    html`<p><b>${joined(
+  return warningIf(
+    !valid || rejected || endsMany(kind, withdrawn || 0) || isUnknown || isDoubtful,
+    html`<b>${found} to ${actionOf(kind).toLowerCase()}${rejected ? `, ${some(rejected, 'invalid row')}` : ''}.</b> `,
+    joined(
       effect && consequences(kind, effect),
       isUnknown && 'The effect on your existing opt-outs and exemptions is unknown.',
       withdrawn && `${some(removed, 'exemption')} will be withdrawn.`,
-    )}</b></p>`,
-    `Nothing changes until you select ${actionOf(kind)}.`,
+    ),
   );
 }
 
@@ -78,7 +88,7 @@ export function doubt(kind, { effect, valid }) {
       action: 'Remove opt-outs',
     };
   }
-  if (!effect || effect.exemptions_ended < MANY_EXEMPTIONS) return undefined;
+  if (!effect || !endsMany(kind, effect.exemptions_ended)) return undefined;
   return {
     title: `End ${some(effect.exemptions_ended, 'exemption')}?`,
     text: ENDING_REASONS[kind],
@@ -87,10 +97,9 @@ export function doubt(kind, { effect, valid }) {
 }
 
 /** @param {FileKind} kind @param {Api.UploadResult} result @param {unknown} next */
-export function achieved(kind, { applied, rejected, superseded, removed, exemptions_ended: ended }, next) {
+export function achieved(kind, { applied, repeated, rejected, superseded, removed, exemptions_ended: ended }, next) {
   const isRemoval = kind === 'removals';
-  return note(
-    rejected ? 'bad' : !(isRemoval ? removed : applied) || ended || superseded ? 'warn' : 'good',
+  const content = [
     html`<b>${isRemoval ? `Removed ${some(removed, 'opt-out')}` : `Imported ${some(applied, NOUNS[kind])}`}.</b> `,
     joined(
       ended && `This ended ${some(ended, 'exemption')}.`,
@@ -101,5 +110,9 @@ export function achieved(kind, { applied, rejected, superseded, removed, exempti
     ),
     ' ',
     next,
-  );
+  ];
+  const isEmpty = !(isRemoval ? removed : applied || repeated || ended);
+  return rejected
+    ? note('bad', content)
+    : warningIf(isEmpty || endsMany(kind, ended) || dropsRequests(kind, superseded), content);
 }

@@ -70,12 +70,17 @@ function column(reader, { layout, fields, roles }, at) {
   };
 }
 
+/** The router writes a workbook's date as a time in UTC. @param {string} cell */
+const asInExcel = (cell = '') =>
+  cell.replace(/^(\d{4}-\d\d-\d\d)T(\d\d:\d\d:\d\d)Z?$/, '$1 $2').replace(/ 00:00:00$/, '');
+
 /** @param {Reader} reader @param {Inspection} inspection */
 export function grid(reader, inspection) {
   const columns = inspection.layout.columns.map((_, at) => column(reader, inspection, at));
   const title = `First rows of ${reader.files[0].name}`;
+  const text = /\.(xls[xmb]?|ods)$/i.test(reader.files[0].name) ? asInExcel : (/** @type {string} */ cell) => cell;
   const line = (/** @type {Api.SampleRow} */ { cells }) =>
-    html`<tr>${columns.map((it, at) => html`<td class=${it.tone}>${cells[at]}</td>`)}</tr>`;
+    html`<tr>${columns.map((it, at) => html`<td class=${it.tone}>${text(cells[at])}</td>`)}</tr>`;
   return html`<div class="grid" tabindex="0" role="group" aria-label=${title}><table aria-label=${title}>
     <thead><tr>${columns.map((it) => html`<th scope="col" class=${it.tone}>${it.heading}</th>`)}</tr></thead>
     <tbody>${inspection.sample.map(line)}</tbody></table></div>`;

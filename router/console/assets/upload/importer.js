@@ -3,7 +3,8 @@
 import { is, notesOf, rowProblem } from '../advice.js';
 import { changes, confirmed } from '../changes.js';
 import { areOthers, dropZone, save } from '../files.js';
-import { some } from '../format.js';
+import { date, some } from '../format.js';
+import { noteOf, plain } from '../notes.js';
 import { button, form, hint, html, note, outcome, primary, row, table, valuesOf } from '../ui.js';
 import { mayUndo, undoImport } from '../undo.js';
 import { advised, explainedInGrid, GRID_ADVICE } from './advice.js';
@@ -72,7 +73,22 @@ export function importer(page, { kind, accepts, fields, send, next, hasOwnFormat
     rejects ? row(button('Download these rows', () => save(`rejected-${NOUNS[kind]}s.csv`, rejects))) : '',
   ];
 
-  const preview = filePreview(page, reader, (it) => {
+  /** Proposes the day on which the file was saved. @param {import('../api.js').Failure} error */
+  function askForDate({ problem }) {
+    if (!is({ code: problem.reason }, 'answer_date_missing')) return '';
+    const saved = new Date(reader.files[0].lastModified).toLocaleDateString('sv');
+    function use() {
+      /** @type {HTMLInputElement} */ (element.elements.namedItem('date')).value = saved;
+      reader.refresh();
+    }
+    return plain(
+      `Neither the file nor its name has a date. Enter the day above. The file was saved on ${date(saved)}.`,
+      row(primary(`Use ${date(saved)}`, use)),
+    );
+  }
+
+  /** @param {Api.UploadResult} it */
+  function previewed(it) {
     const isRefused = kind === 'exemptions' && it.rejected && !valuesOf(element).partial;
     return [
       isRefused
@@ -84,14 +100,20 @@ export function importer(page, { kind, accepts, fields, send, next, hasOwnFormat
         : expected(kind, it),
       otherNotes(it).map((it) =>
         is(it, 'dispositions_unknown')
-          ? note('warn', explainedInGrid(it), row(meanings.button(it)))
+          ? noteOf(it, [explainedInGrid(it), row(meanings.button(it))])
           : remark(reader, it),
       ),
       meanings.view(),
       badRows(it),
-      isRefused ? '' : row(primary(actionOf(kind), () => start(it))),
+      isRefused
+        ? ''
+        : row(
+            primary(actionOf(kind), () => start(it)),
+            hint('Nothing has changed yet.'),
+          ),
     ];
-  });
+  }
+  const preview = filePreview(page, reader, previewed, askForDate);
 
   /** @param {Api.UploadResult & { name: string }} it */
   function imported(it) {
@@ -99,18 +121,17 @@ export function importer(page, { kind, accepts, fields, send, next, hasOwnFormat
     return [
       achieved(kind, it, next),
       hint(layoutUsed(it.layout_name)),
-      otherNotes(it).map((it) =>
-        is(it, 'do_not_call_without_opt_out', 'call_requests_not_entered')
-          ? note('warn', explainedInGrid(it))
-          : hint(explainedInGrid(it)),
-      ),
+      otherNotes(it).map((it) => noteOf(it, explainedInGrid(it))),
       badRows(it),
       it.import_id && mayUndo(kind) ? row(button('Undo this import', undo)) : '',
     ];
   }
 
   const edited = (/** @type {Event} */ event) => changesEffect(event) && reader.preview.clear();
-  const settled = (/** @type {Event} */ event) => changesEffect(event) && reader.files.length && reader.refresh();
+  /** A preview that started after the last input is current. @param {Event} event */
+  function settled(event) {
+    if (changesEffect(event) && reader.files.length && !reader.preview.value && !reader.preview.busy) reader.refresh();
+  }
   return () => {
     // A step of Get started that was closed comes back with a new, empty form.
     if (reader.files.length && !element.isConnected) reader.clear();

@@ -1,9 +1,19 @@
 // A chosen file, and how it is read. Each change inspects the file again, and then runs the page's dry run.
 
-import { is } from '../advice.js';
+import { is, notesOf } from '../advice.js';
 import { call, Failure } from '../api.js';
 import { advised } from './advice.js';
 import { detach, filtersOf, indexOf, newChoices, NO_LAYOUT, queryOf, withItem } from './choices.js';
+
+/** The router inspects only the start of a list. */
+const HEAD_BYTES = 1 << 20;
+
+/** @param {AbortSignal} signal */
+const companyZone = (signal) =>
+  call('GET /api/v1/dnc/settings', { signal }).then(
+    (it) => it.time_zone,
+    () => undefined,
+  );
 
 /** @template T the result of the dry run */
 export class Reader {
@@ -16,6 +26,10 @@ export class Reader {
   problem;
   /** The fraction of the current upload that has been sent. */
   sent = 0;
+  /** Whether the file's times need a time zone. */
+  lacksZone = false;
+  /** Whether the reading options are unfolded. They stay so for this file. */
+  showsOptions = false;
 
   /** @param {Page} page @param {Reading<T>} reading */
   constructor(page, { kind, dryRun, discard, hasOwnFormat }) {
@@ -24,21 +38,61 @@ export class Reader {
     this.discard = discard;
     /** It has a value only while that value is for the current file and choices. */
     this.preview = page.task(async (signal) => {
+      if (kind === 'list') {
+        if (!(await hasOwnFormat?.(this.files[0]))) await this.#inspectList(signal);
+        return this.problem ? undefined : dryRun(signal).catch(advised);
+      }
       if (this.files.length !== 1) throw new Failure('Choose one file at a time.');
-      if (!(await hasOwnFormat?.(this.files[0]))) await this.#inspect(signal).catch(advised);
-      return this.problem ? undefined : dryRun(signal).catch(advised);
+      const read = async () => {
+        if (!(await hasOwnFormat?.(this.files[0]))) await this.#inspect(signal).catch(advised);
+        return this.problem ? undefined : dryRun(signal).catch(advised);
+      };
+      return this.#withZone(read, signal);
     });
   }
 
-  /** @param {AbortSignal} signal */
-  async #inspect(signal) {
+  /**
+   * Reads the file. If its times turn out to have no zone, proposes the company's and reads it again.
+   * @param {() => Promise<T | undefined>} read @param {AbortSignal} signal
+   */
+  async #withZone(read, signal) {
+    let isMissing = false;
+    const found = await read().catch((/** @type {Failure} */ error) => {
+      isMissing = is({ code: error.problem?.reason }, 'time_zone_missing');
+      if (isMissing) return undefined;
+      throw error;
+    });
+    isMissing ||= notesOf(found ?? {}).some((it) => is(it, 'request_times_in_utc'));
+    if (!isMissing || this.lacksZone) return found;
+    const zone = await companyZone(signal);
+    signal.throwIfAborted();
+    this.lacksZone = true;
+    if (!zone) return found;
+    this.#keepLayout(false);
+    this.choices.settings.time_zone = zone;
+    return read();
+  }
+
+  /** A list can have a format that only its import knows, so the dry run decides. @param {AbortSignal} signal */
+  async #inspectList(signal) {
+    const [file] = this.files;
+    const body = /\.(csv|tsv|txt)$/i.test(file.name) ? file.slice(0, HEAD_BYTES) : file;
+    await this.#inspect(signal, { body }).catch((/** @type {Failure} */ error) => {
+      signal.throwIfAborted();
+      if (!error.problem.status) throw error;
+    });
+    if (this.problem?.code) this.problem = undefined;
+  }
+
+  /** @param {AbortSignal} signal @param {RequestOptions} more */
+  async #inspect(signal, more = {}) {
     if (/\D/.test(this.choices.settings.header_row ?? ''))
       throw new Failure('Enter a line number in “Header row”, or 0 if the file has no header.');
     if ([...this.choices.filters.values()].some((it) => !it.values.length)) {
       this.problem = { message: 'Select at least one value under “Only rows where this is”.' };
       return;
     }
-    const options = { ...this.request({ kind: this.kind }, signal), readOnly: true };
+    const options = { ...this.request({ kind: this.kind }, signal), ...more, readOnly: true };
     const found = /** @type {Inspection} */ (await call('POST /api/v1/dnc/files/inspect', options));
     signal.throwIfAborted();
     // Once a sheet is chosen, the router names only that one.
@@ -93,6 +147,7 @@ export class Reader {
   /** Choices are by position, so none carries over to another file. */
   clear() {
     Object.assign(this, { files: [], choices: newChoices(), inspection: undefined, problem: undefined });
+    this.lacksZone = this.showsOptions = false;
     this.preview.clear();
   }
 
@@ -105,6 +160,7 @@ export class Reader {
 
   /** Starts again from a saved layout, or from detection. @param {string} layout */
   useLayout(layout) {
+    this.lacksZone = false;
     const { sheet, apply_do_not_call } = this.choices.settings;
     this.choices = newChoices({ sheet, apply_do_not_call, layout });
     this.refresh();

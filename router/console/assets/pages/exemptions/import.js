@@ -2,7 +2,7 @@
 
 import { call } from '../../api.js';
 import { recordedName } from '../../session.js';
-import { card, field, hint, link, nameField } from '../../ui.js';
+import { card, field, hint, link, moreOptions, nameField } from '../../ui.js';
 import { importer } from '../../upload/importer.js';
 
 export const ABOUT_COLUMNS =
@@ -28,9 +28,11 @@ export function exemptionImporter(page, changed) {
     field('System that the file is from', 'source', { value: 'CRM', required: true }),
     nameField(),
     field('Skip invalid rows', 'partial', { type: 'checkbox' }),
-    field("Withdraw this system's exemptions that are not in the file", 'replace', { type: 'checkbox' }),
-    field('Treat people who left the file as revoked, in every system', 'revoke_absent', { type: 'checkbox' }),
-    field('Add no opt-outs for rows that say not to call', 'no_opt_outs', { type: 'checkbox' }),
+    moreOptions(
+      field("Withdraw this system's exemptions that are not in the file", 'replace', { type: 'checkbox' }),
+      field('Treat people who left the file as revoked, in every system', 'revoke_absent', { type: 'checkbox' }),
+      field('Add no opt-outs for rows that say not to call', 'no_opt_outs', { type: 'checkbox' }),
+    ),
   ];
   const accepts = 'CSV or Excel. You get a preview first.';
   return importer(

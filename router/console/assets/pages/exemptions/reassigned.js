@@ -3,8 +3,9 @@
 import { call } from '../../api.js';
 import { save } from '../../files.js';
 import { some } from '../../format.js';
+import { plain } from '../../notes.js';
 import { recordedName } from '../../session.js';
-import { button, card, field, hint, link, manualLink, nameField, note, outcome, row } from '../../ui.js';
+import { button, card, field, hint, link, manualLink, nameField, outcome, row } from '../../ui.js';
 import { importer } from '../../upload/importer.js';
 
 /** The FCC's limit for one file. */
@@ -29,7 +30,7 @@ function downloads(rows) {
       save(`reassigned-part${at + 1}.csv`, rows.slice(at * MAX_ROWS, (at + 1) * MAX_ROWS).join('')),
     );
   return [
-    note('info', `${some(rows.length, 'row is', 'rows are')} due for a query.`),
+    plain(`${some(rows.length, 'row is', 'rows are')} due for a query.`),
     row(Array.from({ length: Math.ceil(rows.length / MAX_ROWS) }, (_, at) => part(at))),
   ];
 }

@@ -1,9 +1,10 @@
 // Calling hours: the tenant's settings, closures and waivers.
 
-import { explained, is, notesOf } from '../../advice.js';
+import { notesOf } from '../../advice.js';
 import { call } from '../../api.js';
 import { changes } from '../../changes.js';
 import { time } from '../../format.js';
+import { noteOf } from '../../notes.js';
 import { placeName, US_STATES } from '../../places.js';
 import { may } from '../../session.js';
 import { badge, button, card, cardWith, empty, field, html, note, select, shown, table } from '../../ui.js';
@@ -101,7 +102,7 @@ export default function hours(page) {
       card(
         'How you call',
         ownDefaults(it)?.technology
-          ? notesOf(it).map((it) => note(is(it, 'line_types_missing') ? '' : 'warn', explained(it)))
+          ? notesOf(it).map((it) => noteOf(it))
           : note(
               'warn',
               'Until you save how you call, dnc assumes prerecorded sales calls, which need written consent.',

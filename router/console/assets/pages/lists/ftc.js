@@ -2,8 +2,9 @@
 
 import { call } from '../../api.js';
 import { changes } from '../../changes.js';
-import { time } from '../../format.js';
+import { count, listed, some, time } from '../../format.js';
 import { button, field, hint, html, moreOptions, note, row } from '../../ui.js';
+import { syncProgress } from '../../upload/progress.js';
 import { sentence } from '../../words.js';
 
 export const ftcSteps = () => html`<ol class="how">
@@ -37,13 +38,27 @@ const question = (url) => ({
   ],
 });
 
-/** @param {Api.Syncs} it */
-function lastDownload({ running, syncs }) {
+/** @param {Api.Sync} sync @param {Api.Version | undefined} version the one that it activated, if it is still kept */
+function result({ status, message, records_added: added, records_removed: removed }, version) {
+  if (status !== 'done') return sentence(message || 'the FTC has no newer list');
+  const areas = listed(version?.coverage?.map((it) => it.area) ?? [], 12);
+  const size = version
+    ? ` The list has ${some(version.numbers, 'number')} in ${some(version.areas, 'area code')}${areas && `: ${areas}`}.`
+    : '';
+  return `${some(added, 'number')} added, ${count(removed)} removed.${size}`;
+}
+
+/** @param {Api.Syncs & Pick<Api.Registry, 'versions'>} it */
+function lastDownload({ running, syncs, versions }) {
   const last = syncs.find((it) => it.trigger !== 'import');
-  if (running || !last) return note('', running ? 'Downloading from the FTC…' : 'No recent download from the FTC.');
-  return last.status === 'failed'
-    ? note('bad', 'The last download from the FTC failed. ', sentence(last.message ?? ''))
-    : hint(['Last download from the FTC: ', time(last.started_at), `, ${last.status}.`]);
+  if (running) return syncProgress(running);
+  if (!last) return hint('No recent download from the FTC.');
+  if (last.status === 'failed')
+    return note('bad', 'The last download from the FTC failed. ', sentence(last.message ?? ''));
+  if (last.status === 'held')
+    return note('warn', 'The last download from the FTC is on hold under Versions. ', sentence(last.message ?? ''));
+  const version = versions.find((it) => it.version === last.version);
+  return hint(['Last download from the FTC: ', time(last.started_at), `. ${result(last, version)}`]);
 }
 
 /** The automatic download. @param {Page} page @param {string} id the registry @param {() => unknown} changed */
@@ -51,12 +66,13 @@ export function ftcConnection(page, id, changed) {
   const path = { id };
   let [url, isRunning] = ['', false];
   const state = page.poll(5, async (signal) => {
-    url = (await call('GET /api/v1/dnc/registries/{id}', { path, signal })).url ?? '';
+    const registry = await call('GET /api/v1/dnc/registries/{id}', { path, signal });
+    url = registry.url ?? '';
     if (!isService(url)) return undefined;
     const syncs = await call('GET /api/v1/dnc/registries/{id}/syncs', { path, query: { limit: 20 }, signal });
     if (isRunning && !syncs.running) changed();
     isRunning = !!syncs.running;
-    return syncs;
+    return { ...syncs, versions: registry.versions };
   });
   const change = changes(page, () => state.refresh());
   const connect = () =>

@@ -5,6 +5,7 @@ import { call, Failure } from '../../api.js';
 import { confirmed } from '../../changes.js';
 import { areOthers, dropZone, save } from '../../files.js';
 import { count, date, day, listed, some, split } from '../../format.js';
+import { isWarning, noteOf, plain, warningIf } from '../../notes.js';
 import {
   badge,
   button,
@@ -19,13 +20,20 @@ import {
   outcome,
   primary,
   row,
+  submit,
   table,
   valuesOf,
 } from '../../ui.js';
+import { GRID_ADVICE } from '../../upload/advice.js';
+import { queryOf } from '../../upload/choices.js';
+import { filePreview } from '../../upload/preview.js';
+import { progress } from '../../upload/progress.js';
+import { Reader } from '../../upload/reader.js';
 import { listName, sentence } from '../../words.js';
 import { areaQuestion, proposeAreas } from './states.js';
 
 /** @typedef {{ files: File[], query: Query }} Load */
+/** @typedef {{ load: Load, found: Api.Import }} Previewed */
 
 /** The FTC's file for an area code has hundreds of thousands of numbers. One with fewer than this is probably another file. */
 const PLAUSIBLE_NUMBERS = 10_000;
@@ -57,23 +65,6 @@ const isRejectedAsTruncated = (error) => is({ code: error?.problem.reason }, 'fi
 /** A note without a code is from an older router, and could be that warning. @param {Diagnostic} it */
 const mayBeIncomplete = (it) => is(it, 'list_may_be_incomplete', 'unspecified');
 
-/** Notes that are routine, or that the page shows in another way. @type {Reason[]} */
-const REMARKS = [
-  'file_layout',
-  'covers_everything',
-  'older_date_used',
-  'deletions_skipped',
-  'numbers_unlisted',
-  'numbers_outside_jurisdiction',
-  'federal_coverage_gap',
-  'coverage_gap',
-  'list_expired',
-  'last_line_truncated',
-];
-
-/** A code that this console does not know is a warning. @param {Diagnostic} it */
-const isWarning = (it) => !is(it, ...REMARKS);
-
 /** @param {Load} load @param {Query} more @param {RequestOptions} options */
 function send({ files, query }, more, options = {}) {
   const body = new FormData();
@@ -101,8 +92,8 @@ function remedy(objection, type) {
   return `Confirm that the file is complete and is for this list. If it was cut off, download it again and upload it without saving it in Excel.${add}`;
 }
 
-/** @param {Api.Import} found @param {string} type */
-function findings(found, type) {
+/** @param {Api.Import} found @param {string} type @param {unknown} actions */
+function findings(found, type, actions) {
   const { rejects, rejects_left_out: leftOut, failed } = found;
   const doubt = implausibility(found, type);
   const areas = table('Changes by area code', found.areas, {
@@ -110,12 +101,13 @@ function findings(found, type) {
     'Numbers now': (it) => count(it.before),
     'After loading': (it) => count(it.after),
   });
+  const areaCount = found.areas.filter((it) => it.area).length;
   const dates = listed([...new Set(found.files.map((it) => date(it.list_date)))]);
   const old = found.files.filter((it) => type === 'federal' && it.list_date && it.list_date < day(FEDERAL_DAYS));
   return [
     isTruncated(found) ? incomplete(type) : '',
-    note(
-      'info',
+    warningIf(
+      failed,
       html`<b>${some(found.processed, 'number')} read${failed ? `, ${some(failed, 'invalid row')}` : ''}.</b>`,
       ` Dated ${dates}. Nothing has changed yet.`,
     ),
@@ -127,14 +119,15 @@ function findings(found, type) {
       : '',
     doubt && note('warn', doubt),
     notesOf(found)
-      .filter(isWarning)
-      .map((it) => note('warn', explained(it))),
+      .filter((it) => isWarning(it) && !is(it, 'last_line_truncated'))
+      .map((it) => noteOf(it)),
     found.objections.map((it) => note('warn', `${sentence(it.message)} ${remedy(it, type)}`)),
-    found.areas.length > 5 ? folded(`Changes in ${found.areas.length} area codes`, areas) : areas,
+    actions,
+    areaCount > 4 ? folded(`Changes in ${areaCount} area codes`, areas) : areas,
     table('Invalid rows', found.bad_lines, {
       File: (it) => it.file,
       Line: (it) => it.line,
-      Problem: rowProblem,
+      Problem: (it) => rowProblem(it, GRID_ADVICE),
     }),
     rejects ? row(button('Download invalid rows', () => save('failed-lines.csv', rejects))) : '',
     leftOut ? hint(`The download omits ${some(leftOut, 'row')}.`) : '',
@@ -150,37 +143,72 @@ function findings(found, type) {
 
 /** @param {Page} page @param {ListName} list @param {() => void} changed */
 export default function load(page, list, changed) {
-  /** @type {File[]} */
-  let files = [];
   /** @type {HTMLFormElement} */
   let element;
   /** Shown instead of the preview's error. @type {import('./states.js').AreaProposal | undefined} */
   let proposal;
 
-  const preview = page.task(async (signal) => {
+  /** The upload of the load itself. @type {{ files: File[], sent: number }} */
+  let upload = { files: [], sent: 0 };
+
+  const input = (/** @type {string} */ name) => /** @type {HTMLInputElement} */ (element.elements.namedItem(name));
+
+  /** @param {AbortSignal} signal @returns {Promise<Previewed>} */
+  async function dryRun(signal) {
     const { covers, everywhere, add, ...fields } = valuesOf(element);
     const query = {
       ...fields,
+      ...queryOf(reader.choices),
+      layout: '',
       registry: list.registry,
       covers: split(covers).join(),
       everywhere: !!everywhere,
       add: !!add,
     };
+    const load = { files: reader.files, query };
     const all = { dry_run: true, rejects: true, max_bad_lines: 2 ** 32 - 1 };
+    const options = { signal, readOnly: true, progress: reader.request({}).progress };
     proposal = undefined;
-    const found = await send({ files, query }, all, { signal, readOnly: true }).catch(async (error) => {
-      if (list.type === 'state' && is({ code: error.problem?.reason }, 'coverage_missing')) {
-        const whole = await send({ files, query }, { ...all, everywhere: true }, { signal, readOnly: true });
+    try {
+      const found = await send(load, all, options);
+      // A change list or a list with its own mapping is not read as the grid would show.
+      if (found.files.some((it) => it.format !== 'csv')) reader.inspection = undefined;
+      return { load, found };
+    } catch (thrown) {
+      const error = /** @type {Failure} */ (thrown);
+      const reason = { code: error.problem.reason };
+      if (list.type === 'state' && is(reason, 'coverage_missing')) {
+        const whole = await send(load, { ...all, everywhere: true }, options);
         if (whole.kind === 'full') proposal = await proposeAreas(whole, list.registry, signal);
       }
       // The message usually names one of these fields.
       if (!isRejectedAsTruncated(error)) element.querySelector('details')?.setAttribute('open', '');
-      throw error;
-    });
-    return { load: { files, query }, found };
+      // The first day of the month or quarter in the name cannot make the list look newer than it is.
+      const proposed = is(reason, 'list_date_missing') && !fields.list_date && error.problem.params?.proposed_date;
+      if (!proposed || reader.files.length > 1) throw error;
+      input('list_date').value = String(proposed);
+      return dryRun(signal);
+    }
+  }
+
+  /** @type {Reader<Previewed>} */
+  const reader = new Reader(page, {
+    kind: 'list',
+    dryRun,
+    discard: () => loading.clear(),
+    // The FTC's files are large, and have no columns to choose.
+    hasOwnFormat: async ({ name }) =>
+      list.type === 'wireless_blocks' || (list.type === 'federal' && !/\.(csv|xlsx?)$/i.test(name)),
   });
+  const { preview } = reader;
   const loading = page.task(async (_, /** @type {Load} */ load, /** @type {Query} */ more) => {
-    const it = await send(load, more)
+    upload = { files: load.files, sent: 0 };
+    /** @param {number} fraction */
+    function onProgress(fraction) {
+      upload.sent = fraction;
+      page.draw();
+    }
+    const it = await send(load, more, { progress: onProgress })
       .catch((/** @type {Failure} */ error) => {
         const { held_version: held, objections = [] } = error.problem;
         if (!held) throw error;
@@ -191,17 +219,19 @@ export default function load(page, list, changed) {
       })
       .finally(changed);
     return [
-      html`<b>The ${listName(list)} is active:</b> ${count(it.added)} added, ${count(it.dropped)} removed. `,
-      link('Look up a number', '#/lookup'),
+      plain(
+        html`<b>The ${listName(list)} is active:</b> ${count(it.added)} added, ${count(it.dropped)} removed. `,
+        link('Look up a number', '#/lookup'),
+      ),
       notesOf(it)
         .filter((it) => !is(it, 'coverage_gap', 'federal_coverage_gap'))
-        .map((it) => hint(explained(it))),
+        .map((it) => noteOf(it)),
     ];
   });
 
   /**
    * It never forces: a preview does not know which numbers would be removed. A held version has all failed safety checks.
-   * @param {NonNullable<typeof preview.value>} previewed
+   * @param {Previewed} previewed
    */
   async function go({ load, found }, more = {}) {
     const skipped =
@@ -214,13 +244,12 @@ export default function load(page, list, changed) {
     const fields = doubt && field(label, 'sure', { type: 'checkbox', required: true });
     if (text && !(await confirmed({ title, text, fields, action: 'Load anyway' }))) return;
     // The next file must not get this one's date and area codes.
-    files = [];
+    reader.clear();
     element.reset();
-    preview.clear();
     loading.once(load, { max_bad_lines: found.failed, ...more });
   }
 
-  /** @param {NonNullable<typeof preview.value>} previewed */
+  /** @param {Previewed} previewed */
   async function goUnchanged(previewed) {
     const text =
       "The list then gets this file's date. If this is an old download, people who were added since show as safe to call.";
@@ -233,13 +262,10 @@ export default function load(page, list, changed) {
   }
 
   function showPreview() {
-    if (!files.length || loading.busy) return;
-    loading.clear();
-    preview.run();
+    if (reader.files.length && !loading.busy) reader.refresh();
   }
 
   function confirmAreas() {
-    const input = (/** @type {string} */ name) => /** @type {HTMLInputElement} */ (element.elements.namedItem(name));
     // Only a list for the whole state can have the numbers of people who moved there.
     if (proposal?.absent.length && !proposal.elsewhere.length)
       input('covers').value = proposal.counts.map((it) => it.area).join(', ');
@@ -249,19 +275,43 @@ export default function load(page, list, changed) {
 
   /** @param {File[]} given @param {HTMLFormElement} form */
   function take(given, form) {
-    if (areOthers(files, given)) form.reset();
-    [files, element] = [given, form];
-    showPreview();
+    if (areOthers(reader.files, given)) form.reset();
+    element = form;
+    reader.take(given);
   }
+
+  /** @param {Failure} error */
+  function ownError(error) {
+    if (isRejectedAsTruncated(error)) return html`<div role="alert">${incomplete(list.type, error.message)}</div>`;
+    if (proposal?.counts.length) return areaQuestion(proposal, confirmAreas);
+    const { reason: code, params } = error.problem;
+    if (is({ code }, 'list_date_missing'))
+      return plain(`The name of ${params?.file} has no date. Enter the day on which the list was made in “List date”.`);
+    if (is({ code }, 'coverage_missing'))
+      return plain(
+        'The file does not say which area codes it covers. Enter them in “Area codes covered”, or select “Covers all area codes”.',
+      );
+    return '';
+  }
+
+  /** @param {Previewed} it */
+  const actions = (it) =>
+    row(
+      primary('Load this list', () => go(it)),
+      notesOf(it.found).some((note) => is(note, 'list_unchanged'))
+        ? button('The list is unchanged', () => goUnchanged(it))
+        : '',
+    );
+  const previewed = filePreview(
+    page,
+    reader,
+    (it) => findings(it.found, list.type, isTruncated(it.found) ? '' : actions(it)),
+    ownError,
+  );
 
   const settings = [
     field('List date', 'list_date', { type: 'date' }),
     field('Area codes covered', 'covers', { hint: 'from the file name' }),
-    field('Phone columns', 'csv_column', { hint: 'detected' }),
-    field('Only rows where', 'where', { hint: 'such as Status=Active' }),
-    field('Columns to ignore', 'ignore_column', { hint: 'none' }),
-    field('Sheet', 'sheet', { hint: 'all' }),
-    field('Default country code', 'default_country', { hint: 'as the list' }),
     field('Covers all area codes', 'everywhere', { type: 'checkbox' }),
     TAKES_ADDITIONS.includes(list.type) ? field('Add to the current list', 'add', { type: 'checkbox' }) : '',
   ];
@@ -272,29 +322,17 @@ export default function load(page, list, changed) {
   return () => [
     html`<div @input=${() => preview.clear()}>${form(
       showPreview,
-      dropZone(accepts, files, take),
+      dropZone(accepts, reader.files, take),
       list.type === 'litigation'
         ? hint('Upload it again before it expires, even if it has not changed. Otherwise, all calls stop.')
         : '',
       // The FTC's file names make these unnecessary.
       list.type === 'federal' ? moreOptions(settings) : settings,
-      files.length && !preview.value && !preview.busy ? row(primary('Preview', showPreview)) : '',
+      reader.files.length && !preview.value && !preview.busy ? submit('Preview') : '',
     )}</div>`,
-    isRejectedAsTruncated(preview.error)
-      ? html`<div role="alert">${incomplete(list.type, preview.error?.message)}</div>`
-      : preview.error && proposal?.counts.length
-        ? html`<div role="status">${areaQuestion(proposal, confirmAreas)}</div>`
-        : outcome(preview, (it) => [
-            findings(it.found, list.type),
-            isTruncated(it.found)
-              ? ''
-              : row(
-                  primary('Load this list', () => go(it)),
-                  notesOf(it.found).some((note) => is(note, 'list_unchanged'))
-                    ? button('The list is unchanged', () => goUnchanged(it))
-                    : '',
-                ),
-          ]),
-    outcome(loading, (it) => note('good', it)),
+    previewed(),
+    loading.busy
+      ? html`<div role="status">${progress(upload, 'Loading the list')}</div>`
+      : outcome(loading, (it) => it),
   ];
 }

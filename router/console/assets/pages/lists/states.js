@@ -2,7 +2,8 @@
 
 import { call } from '../../api.js';
 import { listed, some } from '../../format.js';
-import { hint, html, note, primary, row, table } from '../../ui.js';
+import { warningIf } from '../../notes.js';
+import { hint, html, primary, row, table } from '../../ui.js';
 
 /** @type {Record<string, [agency: string, site: string]>} */
 const SELLERS = {
@@ -25,7 +26,7 @@ export function sellerOf(state) {
   return site ? html`<a href="https://${site}" target="_blank" rel="noreferrer">${agency}</a>` : '';
 }
 
-/** @typedef {{ counts: Api.Import['areas'], absent: string[], elsewhere: string[] }} AreaProposal */
+/** @typedef {{ counts: Api.Import['areas'], absent: string[], elsewhere: string[], isAsBefore: boolean }} AreaProposal */
 
 /**
  * The state's area codes that a file has numbers in, those that it lacks, and its area codes from elsewhere.
@@ -38,13 +39,15 @@ export async function proposeAreas(found, registry, signal) {
   const own = regions.flatMap((it) => [...it.current, ...it.expired, ...it.missing]).sort();
   const counts = found.areas.filter((it) => it.after && own.includes(it.area ?? ''));
   const elsewhere = found.areas.flatMap(({ after, area }) => (after && area && !own.includes(area) ? area : []));
-  return { counts, elsewhere, absent: own.filter((area) => !counts.some((it) => it.area === area)) };
+  const covered = regions.flatMap((it) => [...it.current, ...it.expired]);
+  const isAsBefore = counts.length === covered.length && counts.every((it) => covered.includes(it.area ?? ''));
+  return { counts, elsewhere, isAsBefore, absent: own.filter((area) => !counts.some((it) => it.area === area)) };
 }
 
 /** @param {AreaProposal} proposal @param {() => void} confirm */
-export const areaQuestion = ({ counts, absent, elsewhere }, confirm) => [
-  note(
-    'warn',
+export const areaQuestion = ({ counts, absent, elsewhere, isAsBefore }, confirm) => [
+  warningIf(
+    !isAsBefore || (absent.length && elsewhere.length),
     html`<b>Is this the state's complete list for ${some(counts.length, 'area code')}?</b>`,
     ' Numbers in them that the file lacks will count as not listed. If it is complete for only some, enter those in “Area codes covered”.',
   ),

@@ -6,6 +6,7 @@ import { changes } from '../../changes.js';
 import { count, date, listed, some, time } from '../../format.js';
 import { may } from '../../session.js';
 import { badge, button, cardWith, empty, folded, hint, html, note, row, shown, table } from '../../ui.js';
+import { syncProgress } from '../../upload/progress.js';
 import { listName, sentence } from '../../words.js';
 
 /** @type {Record<string, [Tone, string]>} */
@@ -35,7 +36,7 @@ const withoutFlags = (message) => message.replace(/; [^;]* --[a-z][^;]*/g, '');
 
 /** @param {Api.Syncs} syncs */
 const history = ({ syncs, running, next_sync: next }) => [
-  running ? note('info', 'A load has been running since ', time(running.started_at), '.') : '',
+  running ? [syncProgress(running), hint(['Started: ', time(running.started_at)])] : '',
   next ? hint(['Next automatic download: ', time(next)]) : '',
   syncs.length
     ? folded(

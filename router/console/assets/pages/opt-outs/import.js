@@ -12,6 +12,12 @@ async function exportType(file) {
   return head.startsWith('{') ? 'application/x-ndjson' : 'text/csv';
 }
 
+/** @param {string} message */
+const fact = (message) => ({
+  notes: [message],
+  diagnostics: [{ code: 'file_layout', level: 'info', message, params: {} }],
+});
+
 /** That route has no dry run. @param {File} body @param {string} type @param {Query} [query] @returns {Promise<Api.UploadResult>} */
 async function sendExport(body, type, query) {
   const none = {
@@ -29,15 +35,15 @@ async function sendExport(body, type, query) {
     return {
       ...none,
       valid: NaN,
-      notes: ['This is an export. Its entries keep their dates and reasons, and none is added twice.'],
+      ...fact('This is an export. Its entries keep their dates and reasons, and none is added twice.'),
     };
   const it = await call('POST /api/v1/dnc/suppression/import', {
     body,
     headers: { 'content-type': type },
     seconds: 3600,
   });
-  const notes = [`Already present: ${it.unchanged}. Skipped as expired: ${it.ended}.`];
-  return { ...none, applied: it.added, rejected: it.refused, lines: it.refused_lines, notes };
+  const counts = fact(`Already present: ${it.unchanged}. Skipped as expired: ${it.ended}.`);
+  return { ...none, applied: it.added, rejected: it.refused, lines: it.refused_lines, ...counts };
 }
 
 /** A version 4 UUID. `crypto.randomUUID` is missing on pages without TLS. */

@@ -1,0 +1,35 @@
+// The progress of an upload, and of a list that the server downloads and loads.
+
+import { bytes } from '../format.js';
+import { html, row } from '../ui.js';
+
+/** @type {Record<string, string>} */
+const PHASES = {
+  listing: 'Looking for new files',
+  fetching: 'Downloading',
+  reading: 'Reading the files',
+  staging: 'Storing the numbers',
+  sealing: 'Verifying the list',
+  activating: 'Activating the list',
+};
+
+/** Screen readers get the figure from the bar, instead of an announcement at each step. @type {(work: string, fraction: number, figure: string) => unknown} */
+const bar = (work, fraction, figure) =>
+  row(
+    html`<progress class="info" aria-label=${work} value=${fraction}></progress>${work}… <span aria-hidden="true">${figure}</span>`,
+  );
+
+/** @param {string} work */
+const waiting = (work) => row(html`<progress class="info" aria-label=${work}></progress>${work}…`);
+
+/** @param {{ files: File[], sent: number }} upload @param {string} work what the router does after the upload */
+export function progress({ files, sent }, work) {
+  const size = files.reduce((sum, it) => sum + it.size, 0);
+  return sent < 1 ? bar('Uploading', sent, `${bytes(Math.round(size * sent))} of ${bytes(size)}`) : waiting(work);
+}
+
+/** @param {Api.RunningSync} running */
+export function syncProgress({ phase = '', done, total }) {
+  const work = PHASES[phase] ?? 'Loading the list';
+  return total ? bar(work, done / total, `${Math.floor((100 * done) / total)}%`) : waiting(work);
+}
