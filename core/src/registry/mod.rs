@@ -12,6 +12,7 @@ mod safety_failure;
 mod settings;
 mod states;
 mod sync;
+mod title;
 mod version;
 mod waiver;
 
@@ -31,6 +32,7 @@ pub use self::settings::{
 };
 pub use self::states::StateList;
 pub use self::sync::{ExpiryNotice, MAX_HISTORY, SyncLease, SyncOutcome, SyncRecord, SyncState, SyncTrigger};
+pub use self::title::list_title;
 pub use self::version::{
     Additions, ContentSummary, Coverage, CoverageUnion, ImportReport, SourceFile, Version, VersionState,
 };

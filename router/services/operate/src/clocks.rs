@@ -48,7 +48,7 @@ pub fn unconfirmed_jump(catalog: &Catalog, now_ms: u64) -> Option<Problem> {
         // Reference: The cluster's clock jumped ahead or the cluster was down for long, so nothing expires; correct the
         // clock, or confirm the date.
         diagnostic: reason!("clock_jumped", from = trusted, to = now).message(format!(
-            "the cluster's clock jumped from {trusted} to {now}, or the cluster was down that long; opt-outs and audit records do not expire"
+            "opt-outs and audit records do not expire until the date is confirmed, because the cluster was off from {trusted} to {now}, or its clock jumped"
         )),
         advice: "if the clock is wrong, correct it; otherwise run `dnc cluster confirm-clock` with today's date".into(),
     })

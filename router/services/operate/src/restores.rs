@@ -52,7 +52,7 @@ pub fn replacement_unchecked() -> Problem {
              another server may have been restored from it. Opt-outs are still accepted",
         ),
         advice:
-            "reconnect the location; or, in the console, open Backups and alerts, and confirm that no other server \
+            "reconnect the location; or, in the console, open System, then Backups, and confirm that no other server \
             was restored"
                 .into(),
     }

@@ -85,7 +85,7 @@ impl Sender {
                 _ if own.problem.is_some() && !is_due => None,
                 _ => {
                     if notified.is_summary_due(now) && figures.is_none() {
-                        figures = Some(summary::lines(catalog, &*self.api.activity).await);
+                        figures = Some(summary::lines(catalog, &*self.api.activity, &findings.findings).await);
                     }
                     notified.advance(&previous, &current, figures.as_deref().unwrap_or_default(), now)
                 }

@@ -6,6 +6,7 @@ use dnc_core::base::digits::thousands;
 use dnc_core::base::ids::TenantId;
 use dnc_core::catalog::Catalog;
 use dnc_core::catalog::tenant::DEFAULT_TENANT_ID;
+use dnc_proto::v1;
 use futures::future::BoxFuture;
 use tokio::time::{Instant, timeout_at};
 
@@ -35,13 +36,19 @@ pub struct TenantActivity {
 
 pub trait ActivitySource: Send + Sync {
     fn activity(&self, tenant: TenantId) -> BoxFuture<'_, TenantActivity>;
+
+    /// The tenant's lead lists in use as of their last checks, or `None` if they cannot be read.
+    fn lead_lists(&self, tenant: TenantId) -> BoxFuture<'_, Option<v1::LeadLists>>;
 }
 
-pub async fn lines(catalog: &Catalog, source: &dyn ActivitySource) -> Vec<String> {
+pub async fn lines(catalog: &Catalog, source: &dyn ActivitySource, findings: &[v1::Finding]) -> Vec<String> {
     let tenants = Vec::from_iter(catalog.tenants.values().filter(|tenant| !tenant.options.is_closed));
     let (deadline, mut lines) = (Instant::now() + TIMEOUT, Vec::new());
     for tenant in tenants.iter().take(MAX_TENANTS) {
-        let text = describe(&timeout_at(deadline, source.activity(tenant.id)).await.unwrap_or_default());
+        let mut text = describe(&timeout_at(deadline, source.activity(tenant.id)).await.unwrap_or_default());
+        if tenant.options.has_lead_lists {
+            text += &describe_lead_lists(timeout_at(deadline, source.lead_lists(tenant.id)).await.unwrap_or_default());
+        }
         lines.push(match tenant.id {
             DEFAULT_TENANT_ID => text,
             _ => format!("Tenant {}: {text}", plain_text(&tenant.name)),
@@ -49,7 +56,7 @@ pub async fn lines(catalog: &Catalog, source: &dyn ActivitySource) -> Vec<String
     }
     let others = tenants.len().saturating_sub(MAX_TENANTS);
     lines.extend((others > 0).then(|| format!("Tenants that are not counted here: {}.", thousands(others as u64))));
-    lines.extend(list_ages(catalog));
+    lines.extend(list_ages(catalog, findings));
     lines
 }
 
@@ -70,9 +77,28 @@ fn describe(activity: &TenantActivity) -> String {
     )
 }
 
-/// Names the lists that expire first.
-fn list_ages(catalog: &Catalog) -> Option<String> {
-    let (today, registries) = (dnc_clock::today(), catalog.registries.values());
+fn describe_lead_lists(lists: Option<v1::LeadLists>) -> String {
+    let Some(v1::LeadLists { lists, newly_blocked, unknown, .. }) = lists else {
+        return " Newly blocked numbers in lead lists: unknown.".into();
+    };
+    if lists.is_empty() {
+        return String::new();
+    }
+    let more = if lists.iter().all(|list| list.state == "current") { "" } else { " or more" };
+    format!(
+        " Lead lists in use: {}. Newly blocked numbers to add to the dialer: {}{more}. Numbers not to call for now: {}{more}.",
+        lists.len(),
+        thousands(newly_blocked),
+        thousands(unknown)
+    )
+}
+
+/// Names the lists that expire first, except those whose alert already says so.
+fn list_ages(catalog: &Catalog, findings: &[v1::Finding]) -> Option<String> {
+    let alerts = findings.iter().filter(|finding| finding.code.starts_with("list_expir") && finding.severity != "info");
+    let registries =
+        catalog.registries.values().filter(|registry| alerts.clone().all(|it| it.subject != registry.name));
+    let today = dnc_clock::today();
     let mut lists =
         Vec::from_iter(registries.filter_map(|registry| Some((days_left(registry, today)?, list_title(registry)))));
     lists.sort();

@@ -15,7 +15,7 @@ const CHECK_ACCESS: &str = "check that the routers can read and write backup.pla
 pub fn all(inputs: &FindingInputs<'_>) -> Vec<Finding> {
     let status = inputs.backup;
     if !status.is_configured {
-        let message = "this router has no backup location; if no router has one, losing the cluster loses all opt-outs";
+        let message = "automatic backups are off: if no other router makes them, losing the cluster loses all opt-outs";
         let fix = "set backup.place on the routers (dnc dev: --backup-location)";
         return vec![Finding::new(Warning, reason!("backup_off"), message, fix)];
     }

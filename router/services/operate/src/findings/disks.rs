@@ -39,7 +39,7 @@ pub fn all(inputs: &FindingInputs<'_>) -> Vec<Finding> {
     findings.extend(backup_disk.filter(|(free, total)| is_low(*free, *total)).map(|(free, _)| {
         let left = less_than(free);
         let message = format!("backups will stop when the backup disk is full, and less than {left} is left");
-        let fix = "free up space there, or change the location under Backups and alerts";
+        let fix = "free up space there, or change the location under System, Backups";
         // Reference: The disk with the backups is almost full; free up space, or change the location.
         Finding::new(Warning, reason!("backup_disk_low", left), message, fix)
     }));

@@ -72,7 +72,7 @@ pub fn all(inputs: &FindingInputs<'_>, tenant: Option<TenantId>) -> Vec<Finding>
             // Reference: There is no federal registry, so numbers are UNKNOWN for each tenant that requires one; create
             // it, and load its list.
             reason!("registry_missing"),
-            "there is no federal registry: numbers are UNKNOWN for every tenant that requires one",
+            "calls that need the National DNC list are blocked, because there is no federal registry",
             "create one and load its list: dnc registry create NAME --type federal --jurisdiction US",
         ));
     }
@@ -85,14 +85,22 @@ pub fn all(inputs: &FindingInputs<'_>, tenant: Option<TenantId>) -> Vec<Finding>
     findings
 }
 
-/// What people call a registry's list.
+/// The list's title in a sentence.
 pub fn list_title(registry: &Registry) -> String {
-    let state = RegistryCoverage::from_registry(registry).jurisdiction.and_then(Jurisdiction::state_name);
-    match state.filter(|_| registry.kind == RegistryKind::State) {
-        _ if registry.name == "federal" => "the National DNC list".into(),
-        Some(state) => format!("the {state} DNC list"),
-        None => format!("the {} list", registry.name),
+    format!("the {}", registry.title())
+}
+
+/// The name of a state or of the US, from its code. Any other text is unchanged.
+pub(super) fn place_name(code: &str) -> String {
+    match code.parse::<Jurisdiction>() {
+        Ok(Jurisdiction::UNITED_STATES) => "the US".into(),
+        place => place.ok().and_then(Jurisdiction::state_name).unwrap_or(code).into(),
     }
+}
+
+/// Such as "numbers in Texas, 201".
+fn numbers_in(areas: &[Area]) -> String {
+    format!("numbers in {}", Vec::from_iter(gaps::format_areas(areas).split(", ").map(place_name)).join(", "))
 }
 
 /// The days until the first part of a registry's active list expires; `None` if it has none that can.
@@ -144,11 +152,7 @@ fn expiry_findings(
         let matching = parts.iter().filter(|(_, days_left)| range.contains(days_left));
         let days_left = matching.clone().map(|(_, days_left)| *days_left).min()?;
         let areas: Vec<Area> = matching.filter_map(|(area, _)| *area).collect();
-        let numbers = if areas.is_empty() {
-            "unlisted numbers".into()
-        } else {
-            format!("numbers in {}", gaps::format_areas(&areas))
-        };
+        let numbers = if areas.is_empty() { "unlisted numbers".into() } else { numbers_in(&areas) };
         Some((days_left, numbers, areas))
     };
     let (fix, title) = (format!("load a newer list: {}", load_command(registry)), list_title(registry));
@@ -244,11 +248,7 @@ fn coverage_gap(
             format!("if you call there, load them: {}", load_command(registry)),
         ),
     };
-    let numbers = if registry.kind.is_official() {
-        format!("numbers in {}", gaps::format_areas(&areas))
-    } else {
-        "unlisted numbers".into()
-    };
+    let numbers = if registry.kind.is_official() { numbers_in(&areas) } else { "unlisted numbers".into() };
     Some(Finding::new(
         severity,
         reason,
@@ -277,7 +277,7 @@ fn held_version(registry: &Registry) -> Option<Finding> {
     (newest.activated_ms == 0 && registry.active != Some(newest.id) && !is_loading).then(|| {
         let (name, version) = (&registry.name, newest.id);
         let message = format!(
-            "new numbers on {} are not blocked, because its version {version} is held for review",
+            "new numbers on {} are not blocked, because its upload (version {version}) failed a safety check and is on hold",
             list_title(registry)
         );
         Finding::new(
@@ -312,7 +312,7 @@ fn failed_sync(registry: &Registry) -> Option<Finding> {
 fn active_waiver(registry: &Registry) -> Option<Finding> {
     let (name, waiver) = (&registry.name, registry.settings.waivers.first()?);
     let message = format!(
-        "numbers in some area codes can be CLEAR without {}, because it has a waiver ({})",
+        "numbers on {} are not blocked in some area codes, because it has a waiver ({})",
         list_title(registry),
         waiver.justification
     );
@@ -342,19 +342,17 @@ fn missing_states(law: &Law, registries: &[&Registry], tenants: &[&Tenant]) -> O
     let is_missing =
         |state: &Jurisdiction| state.areas().any(|area| tenants.iter().any(|tenant| lacks(tenant, *state, area)));
     let missing = BTreeSet::from_iter(law.lists.iter().map(|(row, _)| row.jurisdiction)).into_iter().filter(is_missing);
-    let missing = Vec::from_iter(missing.map(|state| state.to_string().replace("US-", "")));
+    let (missing, names): (Vec<_>, Vec<_>) =
+        missing.map(|state| state.to_string()).map(|code| (code.replace("US-", ""), place_name(&code))).unzip();
     let is_enforced = tenants.iter().all(|tenant| tenant.options.policies.state_rules == PolicyMode::Enforce);
-    let effect = if is_enforced { "are UNKNOWN, unless they have written consent," } else { "can be CLEAR" };
+    let effect = if is_enforced { "without written consent are blocked" } else { "may break the law" };
     let first = missing.first()?;
     Some(Finding::new(
         // No call is at risk then, and few callers work in every state.
         if is_enforced { Info } else { Warning },
         // Reference: Some states keep their own DNC list, and none is loaded for them.
         reason!("state_list_missing", states = missing),
-        format!(
-            "these states keep their own DNC list, and none is loaded: {}; numbers there {effect} without it",
-            missing.join(", ")
-        ),
+        format!("calls to {} {effect}, because the state's own DNC list is not loaded", names.join(", ")),
         format!(
             "if you call there, add each list: dnc registry create {} --type state --jurisdiction US-{first}, then dnc import",
             first.to_lowercase()

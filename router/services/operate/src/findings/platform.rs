@@ -69,7 +69,8 @@ fn undecided_list(catalog: &Catalog, registry: &Registry) -> Option<Finding> {
     registry.active.filter(|_| registry.kind.needs_subscription_decision())?;
     let ((count, names), name) = (open_tenants(catalog, is_undecided)?, &registry.name);
     let message = format!(
-        "the numbers on registry {name} are UNKNOWN for {names}, which neither subscribed to it nor declined it"
+        "calls to numbers on the {} are blocked for {names}, which neither subscribed to it nor declined it",
+        registry.title()
     );
     let fix = format!(
         "subscribe every tenant: dnc tenant update --all --subscribe {name}=all; or use --declines {name} for a tenant"

@@ -12,7 +12,7 @@ use dnc_diagnostic::reason;
 use jiff::ToSpan;
 
 use super::Severity::{Critical, Info, Warning};
-use super::lists::load_command;
+use super::lists::{list_title, load_command, place_name};
 use super::{Finding, FindingInputs, format_days};
 use crate::DueCount;
 
@@ -47,8 +47,8 @@ pub fn expired_line_types(inputs: &FindingInputs<'_>, registry: &Registry) -> Op
         i64::from((inputs.today - oldest).get_days()) - i64::from(file.max_age_days(registry.settings.max_age_days));
     (days_overdue > 0).then(|| {
         let message = format!(
-            "the list in registry {} expired {} ago: landlines count as wireless",
-            registry.name,
+            "landlines count as wireless, because {} expired {} ago",
+            list_title(registry),
             format_days(days_overdue)
         );
         Finding::new(
@@ -78,8 +78,8 @@ pub fn unenforced_closures(inputs: &FindingInputs<'_>, tenant_filter: Option<Ten
             .find(|closure| closure.end.is_none_or(is_current))?
             .jurisdiction;
         let message = format!(
-            "the closure of {jurisdiction} blocks no call of tenant {}, which does not enforce calling hours",
-            tenant.name
+            "the closure of {} blocks no call, because calling hours are not enforced",
+            place_name(&jurisdiction.to_string())
         );
         let fix = format!("dnc policy set --hours enforce --tenant {}", tenant.name);
         Some(
@@ -107,9 +107,9 @@ pub fn lost_attempts(inputs: &FindingInputs<'_>, tenant_filter: Option<TenantId>
             + rules.iter().map(|rule| rule.window_ms()).max()?;
         let (until, name) = ((inputs.now_ms < until_ms).then(|| dnc_clock::format_rfc3339(until_ms))?, &tenant.name);
         let (severity, effect) =
-            if settings.mode == PolicyMode::Enforce { (Critical, "are UNKNOWN") } else { (Warning, "get a warning") };
+            if settings.mode == PolicyMode::Enforce { (Critical, "are blocked") } else { (Warning, "get a warning") };
         let message = format!(
-            "a restore or recovery lost the attempt counts of tenant {name}, so numbers with a limit {effect} until {until} at the latest"
+            "calls with an attempt limit {effect} until {until} at the latest, because a restore or recovery lost the counts"
         );
         let fix =
             format!("wait, or import the recent call logs and run: dnc policy accept-attempt-gap --tenant {name}");
@@ -134,10 +134,11 @@ pub fn unconfirmed_clock(inputs: &FindingInputs<'_>, tenant_filter: Option<Tenan
         let rules = Rulebook::for_tenant(&view, tenant.id).attempt_rules(inputs.today);
         let states: Option<BTreeSet<_>> = rules.iter().map(|rule| rule.state.map(String::from)).collect();
         let states = Vec::from_iter(states.unwrap_or_default());
-        let places = if states.is_empty() { "every state".into() } else { states.join(", ") };
+        let names = Vec::from_iter(states.iter().map(|state| place_name(state)));
+        let places = if states.is_empty() { "every state".into() } else { names.join(", ") };
         let (name, now) = (&tenant.name, dnc_clock::format_rfc3339(inputs.now_ms / 1_000 * 1_000));
         let message = format!(
-            "calls with an attempt limit are blocked in {places} for tenant {name}: the clock jumped to {now}, or the cluster was down that long, and neither NTP nor a bucket confirms the time"
+            "calls with an attempt limit are blocked in {places} until the date is confirmed, because the server was off for over a day, or its clock jumped to {now}"
         );
         let fix = "if the clock is wrong, correct it; otherwise run `dnc cluster confirm-clock` with today's date";
         // Reference: Calls with an attempt limit are blocked until the clock is confirmed, after a jump or a long downtime.
@@ -168,9 +169,7 @@ pub fn due_exemptions(inputs: &FindingInputs<'_>) -> Vec<Finding> {
             // Reference: The exemptions that need a query of the Reassigned Numbers Database have not been counted yet.
             None => (reason!("reassigned_count_unknown"), "not counted yet".into()),
         };
-        let message = format!(
-            "exemptions of tenant {name} without a current answer from the Reassigned Numbers Database: {count}"
-        );
+        let message = format!("exemptions without a current answer from the Reassigned Numbers Database: {count}");
         let fix = format!("query the numbers, and import the answers: dnc reassigned export --out DIR --tenant {name}");
         Some(
             Finding::new(if is_on_schedule { Info } else { Warning }, reason, message, fix)

@@ -8,9 +8,9 @@ use dnc_standalone::RenewalFailure;
 use super::Finding;
 use super::Severity::{Critical, Warning};
 
-const BACKUPS: &str = "in the console, open Backups and alerts";
+const BACKUPS: &str = "in the console, open System, and then Backups";
 const RECONNECT: &str =
-    "check that the backup location is connected and has free space, or change it under Backups and alerts";
+    "check that the backup location is connected and has free space, or change it under System, Backups";
 const REPLACED: &str = "use the new server, and keep this one running until the new one has its last opt-outs, or reports \
     them as missing; then shut this one down. To use this one instead, shut the new one down, run dnc backup reinstate \
     here, and import the new one's opt-outs before you call";
@@ -101,12 +101,12 @@ impl Setup {
     pub(super) fn name_key(&self, finding: &mut Finding) {
         if self.is_key_rejected {
             finding.message.push_str(". The bucket rejects the server's key");
-            finding.fix = "in the console, open Backups and alerts, and select Change the key".into();
+            finding.fix = "in the console, open System, then Backups, and select Change the key".into();
         }
     }
 
     pub(super) fn findings(&self) -> Vec<Finding> {
-        const ALERTS: &str = "in the console, open Backups and alerts, and then Alerts";
+        const ALERTS: &str = "in the console, open System, and then Alerts";
         // Reference: Alerts are not being delivered; check their destination.
         let failing = |problem: &String| Finding::new(Warning, reason!("alerts_failing"), problem, ALERTS);
         let mut findings = Vec::from_iter(self.alert_problems.iter().map(failing));
@@ -129,8 +129,7 @@ impl Setup {
             };
             let message =
                 format!("SMS providers and other clients {effect}, because its certificate is not renewed: {problem}");
-            let fix =
-                "correct that; the server keeps trying. To try now, open Backups and alerts, and then Certificate";
+            let fix = "correct that; the server keeps trying. To try now, open System, and then Certificate";
             // Reference: The certificate of the server's public name cannot be renewed, and the message says why.
             Finding::new(severity, reason!("certificate_renewal_failing"), message, fix)
         }));

@@ -12,6 +12,7 @@ use dnc_diagnostic::reason;
 use dnc_proto::v1;
 
 use super::Severity::{Critical, Info, Warning};
+use super::lists::list_title;
 use super::{Finding, FindingInputs};
 
 /// How long before its expiry an API key is reported.
@@ -71,7 +72,7 @@ fn settings_findings(
 ) -> Vec<Finding> {
     let mut findings = Vec::from_iter(ftc_subscription(inputs, tenant));
     if tenant.options.suspended.is_some() {
-        let message = format!("tenant {} is suspended: its checks are rejected", tenant.name);
+        let message = "checks are rejected, because the account is suspended";
         let fix = format!("an administrator can resume it: dnc tenant update {} --resume", tenant.name);
         findings.push(
             Finding::new(if is_own_tenant { Critical } else { Info }, reason!("tenant_suspended"), message, fix)
@@ -101,7 +102,8 @@ fn settings_findings(
         let Some(registry) = inputs.catalog.registries.get(id).filter(|registry| !registry.retired) else { continue };
         let name = &registry.name;
         let message = format!(
-            "registry {name} is at rollout stage {stage}, not enforced: the gate may allow calls to numbers that it lists"
+            "calls to numbers on {} can get through, because it is not enforced yet (rollout stage {stage})",
+            list_title(registry)
         );
         findings.push(
             Finding::new(
@@ -184,7 +186,7 @@ fn waiting_webhook(inputs: &FindingInputs<'_>, webhook: &v1::Webhook, created_ms
     let (cause, fix) = match is_unreachable {
         true => (
             ", and SMS providers reject the server's own certificate",
-            "get a public certificate: in the console, open Backups and alerts, and then Certificate",
+            "get a public certificate: in the console, open System, and then Certificate",
         ),
         false => ("", "send it a test opt-out, and check its URL at the sender"),
     };

@@ -37,6 +37,7 @@ fn inputs<'a>(catalog: &'a Catalog, backup: &'a BackupStatus) -> FindingInputs<'
         backup,
         webhooks: &[],
         due_exemptions: &[],
+        lead_lists: &[],
         catalog_bytes: 0,
         setup: Default::default(),
         today,
@@ -142,6 +143,14 @@ fn a_state_list_need_not_cover_area_codes_outside_the_ftc_subscription() {
     assert_eq!(incomplete_areas(&["305"]), None);
     let message = incomplete_areas(&["305", "407"]).expect("a finding");
     assert!(message.starts_with("calls to numbers in 407 are blocked, because the Florida DNC list"), "{message}");
+}
+
+#[test]
+fn a_missing_state_list_is_named_by_its_state() {
+    let (catalog, backup) = (catalog_with_list(), backup_with_lag(5_000));
+    let findings = list(&inputs(&catalog, &backup), &Principal::admin("tests")).findings;
+    let finding = findings.iter().find(|finding| finding.code == "state_list_missing").expect("a finding");
+    assert!(finding.message.contains("Texas") && !finding.message.contains("TX"), "{}", finding.message);
 }
 
 #[test]
