@@ -8,6 +8,7 @@ use dnc_clock::now_ms;
 use dnc_cluster::actor;
 use dnc_core::base::failure::{InvalidField, MAX_ID_BYTES};
 use dnc_core::base::ids::{RequestId, ShardId, TenantId};
+use dnc_core::base::release::LEVEL_7;
 use dnc_core::number::PhoneNumber;
 use dnc_core::optouts::exemption::SUPERSEDED_REASON;
 use dnc_core::optouts::suppression::Removal;
@@ -63,7 +64,7 @@ impl History {
             JobKind::Exemptions => self.undo_stop_requests(&job, &request).await?,
             _ => Default::default(),
         };
-        counts += self.undo_shards(undo).await?;
+        counts += self.undo_job(&job, undo).await?;
         let job = self.mark(job, undo, /* is_complete */ true).await?;
         tracing::info!(write = %target.id(), dry_run, ?counts, "undo of an import finished");
         let mut result = undo_result(counts, dry_run);
@@ -71,7 +72,7 @@ impl History {
         result.diagnostics.extend(job.details.counts.iter().find(|(name, _)| *name == "refusals").map(|(_, count)| {
             // Reference: The undo takes back the file's refusals, so those numbers can become CLEAR again; import those
             // rows again if they were real.
-            reason!("undo_takes_back_refusals", count = *count).message(format!(
+            reason!("undo_takes_back_refusals", count = *count).warning(format!(
                 "numbers that refused calls in this file, and can become CLEAR again: {count}; a refusal that another import had too stays. If their refusals were real, import those rows again"
             ))
         }));
@@ -91,7 +92,7 @@ impl History {
             (UndoTarget::OptOutImport(job.id), replaced_by.filter(|id| *id != job.id && !undo_opt_outs));
         let undo = UndoRequest { tenant: job.tenant, target, reason, author, dry_run, replaced_by };
         let counts =
-            if undo_opt_outs || replaced_by.is_some() { self.undo_shards(&undo).await? } else { Default::default() };
+            if undo_opt_outs || replaced_by.is_some() { self.undo_job(job, &undo).await? } else { Default::default() };
         let entered =
             job.details.counts.iter().find(|(name, count)| name == OPT_OUTS_COUNT && *count > 0 && !undo_opt_outs);
         Ok((
@@ -100,13 +101,13 @@ impl History {
                 // Reference: The opt-outs that this import's requests not to be called added stay, unless the undo is
                 // repeated with `undo_opt_outs`.
                 reason!("opt_outs_stay", count = *count)
-                    .message(format!("opt-outs from this import's requests not to be called, which stay: {count}"))
+                    .info(format!("opt-outs from this import's requests not to be called, which stay: {count}"))
             }),
         ))
     }
 
-    /// One unavailable shard does not stop the others.
-    async fn undo_shards(&self, request: &UndoRequest) -> Result<UndoCounts, Error> {
+    /// One unavailable shard does not stop the others. The record counts the undone opt-outs, for the statistics.
+    async fn undo_job(&self, job: &Job, request: &UndoRequest) -> Result<UndoCounts, Error> {
         let deadline = Instant::now() + UNDO_TIMEOUT;
         let tables: &[Table] = match request.target {
             UndoTarget::OptOut(_) | UndoTarget::OptOutImport(_) => &[Table::Active, Table::Removed],
@@ -122,6 +123,12 @@ impl History {
                 Ok(Ok(more)) => counts += more,
                 Ok(Err(error)) => failure = Some(error.to_string()),
                 Err(_) => failure = Some("it reached its time limit".into()),
+            }
+        }
+        if counts.opt_outs_undone > 0 && !request.dry_run && self.cluster.snapshot().catalog.level >= LEVEL_7 {
+            let count = |job: &mut Job| *job.details.opt_outs_undone.get_or_insert(0) += counts.opt_outs_undone;
+            if let Err(error) = self.update(job, count).await {
+                tracing::warn!(%error, "failed to record the count of undone opt-outs");
             }
         }
         failure.map_or(Ok(counts), |cause| Err(Error::UndoStopped(cause)))

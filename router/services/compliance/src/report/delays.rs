@@ -13,6 +13,7 @@ use foldhash::{HashMap, HashSet};
 
 use crate::period::Period;
 use crate::record_gaps::RecordGap;
+use crate::violations::events::original_added_ms;
 use crate::violations::facts::TextHash;
 use crate::violations::{MAX_DELAY_MS, MAX_REDO_MS};
 
@@ -35,6 +36,11 @@ pub struct EntryDelays {
     /// By the UTC day of their entry.
     late: BTreeMap<u64, LateOptOuts>,
     migrated: u64,
+    /// The entries that the period counts as added.
+    added: HashSet<TextHash>,
+    /// How many of them were undone, and how many of those within the period.
+    undone: u64,
+    undone_in_period: u64,
 }
 
 #[derive(Default)]
@@ -81,6 +87,10 @@ impl EntryDelays {
                     let is_undone = !outcome.detail(UNDONE).is_empty();
                     if is_undone {
                         self.by_entry.remove(&id);
+                        if self.added.remove(&id) {
+                            self.undone += 1;
+                            self.undone_in_period += u64::from(times.contains(&head.at_ms));
+                        }
                     } else if let Some(id) = head.id.parse().ok().filter(|_| self.copies.len() < MAX_TRACKED) {
                         self.copies.insert(TextHash::new(&restored_id(id).to_string()));
                     }
@@ -90,6 +100,10 @@ impl EntryDelays {
                 } else if outcome.event == OPT_OUT_ADDED
                     && let Some(added_ms) = detail_ms(outcome, "added_at")
                 {
+                    let is_new = original_added_ms(outcome.detail("added_at"), head.at_ms).is_none();
+                    if is_new && times.contains(&head.at_ms) && self.added.len() < MAX_TRACKED {
+                        self.added.insert(id);
+                    }
                     let scope = TextHash::new(outcome.detail("scope"));
                     let end_ms = detail_ms(outcome, "expires_at").unwrap_or(u64::MAX);
                     let entry = Entry { id, scope, added_ms, end_ms, is_undone: false };
@@ -149,6 +163,9 @@ impl EntryDelays {
             honoured_within_ms: report.honoured_within_ms.max(self.longest_ms),
             entered_late: self.late.values().map(|late| late.count).sum(),
             migrated: self.migrated,
+            added: report.added.saturating_sub(self.undone),
+            removed: report.removed.saturating_sub(self.undone_in_period),
+            undone: self.undone,
             ..report
         }
     }

@@ -211,6 +211,7 @@ fn states(
                     "Opt-outs added: {}. Reported calls after an opt-out: {}. Between a request and its entry: {}.",
                     opt_outs.added, opt_outs.calls_after, opt_outs.calls_after_request
                 )),
+                counted(opt_outs.undone, "Opt-outs that were entered and undone"),
                 counted(opt_outs.migrated, "Opt-outs that were taken over from an earlier system"),
                 counted(opt_outs.dismissed_requests, DISMISSED_REQUESTS),
                 period.loss_outside().map(|until| {

@@ -144,6 +144,7 @@ pub fn detail_tables(audit: &v1::AuditReport) -> Vec<Table> {
             ("Opt-outs added to the internal DNC list", opt_outs.added),
             ("Of those, taken over from an earlier system", opt_outs.migrated),
             ("Opt-outs removed from the internal DNC list", opt_outs.removed),
+            ("Opt-outs entered and undone (not included above)", opt_outs.undone),
         ]),
     ];
     let delay = vec![
