@@ -3,13 +3,15 @@
 use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd, html};
 
 /// Paths in `docs/`, without the extension.
-pub const PAGES: [&str; 20] = [
+pub const PAGES: [&str; 22] = [
+    "manager",
     "console",
     "server",
     "users",
     "alerts",
     "ftc",
     "scrub",
+    "leads",
     "layouts",
     "history",
     "attempts",

@@ -87,7 +87,7 @@ test('a restore is explained, and confirmed only after its question', '#/backups
   try {
     await restored.api('POST', '/cluster/backups/restore', { place, name });
     await tab.goto(restored.url);
-    await tab.locator('.facts li', { hasText: 'A restore is not confirmed yet' }).getByRole('link').click();
+    await tab.locator('.facts li', { hasText: 'restored from backup' }).getByRole('link').click();
     await sees(tab, /Re-enter the opt-outs.* since /);
     await press(tab, 'Confirm the restore');
     await answer(tab, 'Confirm');
@@ -142,7 +142,7 @@ test(
     status.members[0].certificate_ends_at = new Date(Date.now() + 3.5 * 86_400_000).toISOString();
     status.plan = { why: 'drain node 1', state: 'carried out', moves: 8, done: 2, bytes_left: 5e6, seconds_left: 300 };
     await tab.route('**/cluster/status', (route) => route.fulfill({ json: status }));
-    await go(tab, 'Operations');
+    await go(tab, 'Health');
     for (const text of ['Degraded', 'What to do: start it', '3 days left', '2 of 8 moves done', 'about 5 minutes'])
       await sees(tab, text);
 

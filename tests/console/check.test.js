@@ -13,6 +13,7 @@ const [RULED, UNCOVERED, CLOSED] = ['2025550100', '2125550100', '5045550150'];
 const { test } = suite(async (cluster) => {
   await cluster.load('federal', [LISTED, EXEMPT], { daysAgo: 3 });
   await cluster.optOut(OPTED_OUT);
+  await cluster.api('PATCH', '/dnc/settings', { add_brands: ['other'] });
   await cluster.api('POST', '/dnc/suppression/rules', { type: 'prefix', pattern: '202555', description: 'a hospital' });
   await cluster.api('POST', '/dnc/exemptions', {
     phone_number: EXEMPT,

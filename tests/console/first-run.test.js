@@ -10,6 +10,7 @@ import {
   fill,
   go,
   lookUp,
+  pagesOf,
   press,
   rowOf,
   sees,
@@ -31,7 +32,7 @@ async function nextStep(tab) {
 
 test('an empty cluster is set up, scrubs a file, takes an opt-out and produces evidence', '', async (tab) => {
   await sees(tab, "You can't call right now");
-  await sees(tab, 'The National DNC list is not loaded');
+  await sees(tab, 'because the National DNC list is not loaded');
   await assertNoShell(tab);
   await tab.getByRole('link', { name: 'Continue setup' }).click();
 
@@ -64,6 +65,7 @@ test('an empty cluster is set up, scrubs a file, takes an opt-out and produces e
   await nextStep(tab);
 
   await press(tab, 'Create a key');
+  await sees(tab, 'Created the key');
   await sees(tab, /LOGIN_ID => dnck_\w{36}/);
   await fill(tab, { 'Number to test': '201-555-0100' });
   await press(tab, 'Test');
@@ -79,7 +81,8 @@ test('an empty cluster is set up, scrubs a file, takes an opt-out and produces e
   );
   await press(tab, 'Scrub');
   assert.equal(await downloaded(tab, 'Download clean.csv'), 'Name,Phone\nCustomer,2015550101\nNew,2015550123\n');
-  await go(tab, 'Get started');
+  await go(tab, 'Overview');
+  await tab.getByRole('link', { name: 'Open the setup checklist' }).click();
   await sees(tab, 'You are all set');
 
   await go(tab, 'Look up a number');
@@ -91,13 +94,15 @@ test('an empty cluster is set up, scrubs a file, takes an opt-out and produces e
   await press(tab, 'Add to internal DNC list');
   await verdictIs(tab, 'LISTED');
   await sees(tab, 'Taken by Maria');
+  await tab.locator('.lookup input:focus').waitFor();
 
   await tab.getByRole('link', { name: 'Evidence for this number' }).click();
   await until('the opt-out is archived', async () => {
     await press(tab, 'Search');
     await tab.getByRole('heading', { name: 'Evidence file' }).waitFor();
-    return rowOf(tab, 'Records', 'Opt-out added').count();
+    return (await rowOf(tab, 'Records', 'Opt-out added').count()) && rowOf(tab, 'Records', 'Scrubbed').count();
   });
+  await rowOf(tab, 'Records', 'Scrubbed: was CLEAR', 'leads.csv').waitFor();
   await press(tab, 'Prepare evidence');
   const evidence = await downloaded(tab, 'Download the evidence file');
   assert.match(evidence, /555.?0123/);
@@ -106,7 +111,7 @@ test('an empty cluster is set up, scrubs a file, takes an opt-out and produces e
   await go(tab, 'Overview');
   await rowOf(tab, 'List ages', 'National DNC list', /3[01] days left/).waitFor();
   await sees(tab, 'current for 1 area code');
-  await press(tab, '14 days');
   await sees(tab.locator('.bars', { hasText: 'New opt-outs' }).locator('b'), /^2$/);
   assert.equal(await tab.getByText('Finish setting up').count(), 0);
+  assert.equal((await pagesOf(tab)).length, 12);
 });

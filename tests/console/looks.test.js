@@ -14,7 +14,18 @@ import { suite } from './support/suite.js';
 
 const { SCREENSHOTS, ALL_SCREENSHOTS } = process.env;
 /** The images in the manual. */
-const MANUAL = ['overview', 'start', 'check', 'scrub', 'lists', 'exemptions', 'hours', 'evidence', 'integrations'];
+const MANUAL = [
+  'overview',
+  'start',
+  'check',
+  'scrub',
+  'in-use',
+  'lists',
+  'exemptions',
+  'hours',
+  'evidence',
+  'integrations',
+];
 const AREAS = '201 202 203 212 213 214 305 312 404 415 512 551 609 617 646 702 718 732 908 973'.split(' ');
 const numbers = (each, areas = AREAS) =>
   areas.flatMap((area) => Array.from({ length: each }, (_, at) => `${area}555${String(100 + at).padStart(4, '0')}`));
@@ -196,6 +207,24 @@ looks('scrub', '#/scrub', async (tab) => {
   await sees(tab, 'Download clean.csv');
 });
 
+looks('in-use', '#/scrub', async (tab) => {
+  // dnc dev keeps no scrub results. in-use.test.js has a real server.
+  const at = new Date().toISOString();
+  const list = { in_use_since: at, checked_at: at, state: 'current', confirmed: 0 };
+  const json = {
+    lists: [
+      { ...list, id: '1', file_name: 'spring-leads.csv', numbers: 7369, newly_blocked: 9, unknown: 3 },
+      { ...list, id: '2', file_name: 'web-forms.xlsx', numbers: 1204, newly_blocked: 3, unknown: 0 },
+    ],
+    newly_blocked: 12,
+    unknown: 3,
+    downloads: [{ id: '7', downloaded_at: at, numbers: 12 }],
+  };
+  await tab.route('**/dnc/leads/lists', (route) => route.fulfill({ json }));
+  await tab.getByRole('link', { name: 'In use' }).click();
+  await sees(tab, '12 newly blocked numbers');
+});
+
 looks('scrub-running', '#/scrub', async (tab) => {
   await drop(tab, 'leads.csv', 'Name,Phone\nAda Example,201-555-0150\n');
   await sees(tab, 'The scrub checks Phone');
@@ -239,6 +268,7 @@ looks('history', '#/history', async (tab, cluster) => {
   await rowOf(tab, 'Details', 'Checksum').waitFor();
 });
 
+looks('buy', '#/lists/buy', withRow('Missing state lists', 'Florida'));
 looks('rules', '#/rules', withRow('Rules', 'Hospital'));
 looks('hours', '#/hours', withRow('Closures', 'Florida'));
 looks('hours-by-state', '#/hours/rules', withRow('Legal hours', 'Texas'));
@@ -274,6 +304,8 @@ looks('webhooks', '#/webhooks', async (tab) => {
 
 looks('people-dialog', '#/people', (tab) => press(tab, 'Invite a person'));
 looks('alerts-dialog', '#/alerts', (tab) => press(tab, 'Set up alerts'));
+looks('people', '#/people', (tab) => sees(tab, 'Invite a person'));
+looks('alerts', '#/alerts', (tab) => sees(tab, 'Set up alerts'));
 looks('keys', '#/keys', withRow('Keys', 'dialer'));
 looks('keys-dialog', '#/keys', (tab) => press(tab, 'Create a key'));
 looks('tenants', '#/tenants', withRow('Tenants', 'acme'));

@@ -15,6 +15,7 @@ import {
   lookUp,
   pagesOf,
   press,
+  rowOf,
   sees,
   verdictIs,
   visit,
@@ -54,6 +55,10 @@ test('a server is set up, warns by email, loses its disk, and is restored with e
     const company = await lost.api('GET', '/dnc/settings');
     assert.deepEqual([company.company_name, company.time_zone], ['Acme Solar LLC', ZONE]);
 
+    await go(tab, 'Health');
+    await rowOf(tab, 'Nodes', 'serving').waitFor();
+    assert.doesNotMatch(await tab.innerText('main'), /Shards with a leader|Rebalancing/);
+
     await go(tab, 'Get started');
     await press(tab, 'Download from the FTC automatically');
     await sees(tab, 'has not been run against the FTC');
@@ -66,8 +71,7 @@ test('a server is set up, warns by email, loses its disk, and is restored with e
     });
     await sees(tab, /^Last download from the FTC/);
 
-    await go(tab, 'Backups and alerts');
-    await tab.getByRole('link', { name: 'Alerts', exact: true }).click();
+    await go(tab, 'Alerts');
     await press(tab, 'Set up alerts');
     await choose(tab, 'Encryption', 'smtp');
     await answer(tab, 'Save', {
@@ -107,7 +111,7 @@ test('a server is set up, warns by email, loses its disk, and is restored with e
     assert.ok(warning.includes(lost.url), warning);
 
     const otherDisk = temporaryFolder('/dev/shm');
-    await go(tab, 'Backups and alerts');
+    await go(tab, 'Backups');
     await downloaded(tab, 'Download the recovery file');
     await press(tab, 'Change the location');
     await answer(tab, 'Move and restart', { 'Folder on another disk, or S3 bucket': otherDisk });
@@ -117,7 +121,7 @@ test('a server is set up, warns by email, loses its disk, and is restored with e
     await go(tab, 'Look up a number');
     await optOut(tab, '212-555-0124');
     const acknowledged = Date.now();
-    await go(tab, 'Backups and alerts');
+    await go(tab, 'Backups');
     await until(
       'the backup is current',
       async () => Date.parse(await tab.locator('.status time').getAttribute('datetime')) > acknowledged,
@@ -134,8 +138,7 @@ test('a server is set up, warns by email, loses its disk, and is restored with e
     await press(tab, 'Restore');
     await tab.getByRole('link', { name: 'Sign in' }).click();
     await signIn(tab, ADMIN);
-    await go(tab, 'Backups and alerts');
-    await tab.getByRole('link', { name: 'Alerts', exact: true }).click();
+    await go(tab, 'Alerts');
     await press(tab, 'Send a test');
     await sees(tab, 'No alerts are sent');
     await replacement.command('sync', 'federal');

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test as nodeTest } from 'node:test';
 
-import { fill, go, launch, lookUp, pagesOf, press, rowOf, sees, verdictIs, visit } from './support/browser.js';
+import { fill, go, launch, lookUp, openTab, pagesOf, press, rowOf, sees, verdictIs, visit } from './support/browser.js';
 import { until } from './support/cluster.js';
 import { clusterWithProvider } from './support/provider.js';
 
@@ -15,25 +15,30 @@ const GROUPS = {
   operator: 'whole-cluster:operator',
   admin: 'whole-cluster:admin',
 };
-const READING = ['Overview', 'DNC lists', 'Rules', 'Calling hours'];
-const RECORDS = [
-  'Internal DNC list',
-  'Exemptions and consent',
-  'Text replies',
-  'History',
-  'Evidence',
-  'Report',
-  'Webhooks',
-];
-const WORKING = ['Get started', 'Look up a number', 'Scrub leads', 'Call logs', 'Integrations'];
-const SERVERS = ['Tenants', 'Backups and alerts', 'Operations'];
+const READING = ['Overview', 'DNC lists', 'Calling hours'];
+const RECORDS = ['Internal DNC list', 'Exemptions and consent', 'History', 'Reports and evidence', 'Integrations'];
+const WORKING = ['Get started', 'Look up a number', 'Scrub leads'];
+const SERVERS = ['System'];
 const PAGES = {
   agent: ['Look up a number'],
   reader: READING,
   compliance: [...READING, ...RECORDS, ...WORKING],
-  security: [...READING, ...RECORDS, 'People and keys'],
+  security: [...READING, ...RECORDS, 'Scrub leads', 'People and keys'],
   operator: [...READING, ...SERVERS],
   admin: [...READING, ...RECORDS, ...WORKING, ...SERVERS, 'People and keys'],
+};
+/** The tabs that are pages in their own right. An entry with one page has no tabs. */
+const [LISTS, EVIDENCE] = [
+  ['What to buy', 'Rules'],
+  ['Text replies', 'Report', 'Evidence'],
+];
+const TABS = {
+  agent: [],
+  reader: LISTS,
+  compliance: [...LISTS, ...EVIDENCE, 'Call logs', 'Webhooks'],
+  security: [...LISTS, ...EVIDENCE],
+  operator: [...LISTS, 'Health', 'Tenants'],
+  admin: [...LISTS, ...EVIDENCE, 'Call logs', 'Webhooks', 'Health', 'Tenants'],
 };
 
 let cluster, tab;
@@ -80,13 +85,21 @@ for (const [group, pages] of Object.entries(PAGES)) {
   test(`${group} sees only the pages of that role, and none of them is denied`, async () => {
     await signIn(group);
     assert.doesNotMatch(tab.url(), /code=|state=/);
+    if (pages.includes('Get started')) await sees(tab.getByRole('navigation', { name: 'Pages' }), 'Get started');
     assert.deepEqual((await pagesOf(tab)).sort(), [...pages].sort());
+    const tabs = [];
     for (const name of pages) {
       await go(tab, name);
-      await tab.locator('main > :not(.heading) >> visible=true').first().waitFor();
-      await tab.locator('[aria-busy]').first().waitFor({ state: 'detached' });
-      assert.deepEqual(await tab.locator('.note.bad').allInnerTexts(), [], name);
+      const merged = (await tab.locator('.tabs a').allInnerTexts()).filter((it) => TABS.admin.includes(it));
+      tabs.push(...merged);
+      for (const page of [name, ...merged]) {
+        if (page !== name) await openTab(tab, page);
+        await tab.locator('main > :not(.heading) >> visible=true').first().waitFor();
+        await tab.locator('[aria-busy]').first().waitFor({ state: 'detached' });
+        assert.deepEqual(await tab.locator('.note.bad').allInnerTexts(), [], page);
+      }
     }
+    assert.deepEqual(tabs.sort(), [...TABS[group]].sort());
   });
 }
 
@@ -168,5 +181,5 @@ test('an API key still works', async () => {
   await tab.getByText('Use an API key instead').click();
   await fill(tab, { 'API key': cluster.adminKey });
   await press(tab, 'Sign in');
-  await go(tab, 'Operations');
+  await go(tab, 'Health');
 });

@@ -14,7 +14,7 @@ const { test } = suite(async (cluster) => {
 test('an expired litigator list means that no number can be called', '#/rules', async (tab, cluster) => {
   await cluster.api('POST', '/dnc/registries', { name: 'suits', type: 'litigation', max_age_days: 31 });
   await go(tab, 'Overview');
-  await sees(tab, 'Numbers on it are not blocked until you upload it.');
+  await sees(tab, 'Known litigators are not blocked, because the suits list was never loaded.');
   await go(tab, 'Rules');
   await cluster.api(
     'POST',
@@ -59,6 +59,12 @@ test(
     await sees(tab, 'The Texas DNC list is active: 3 added');
     const verdicts = await Promise.all(['2145550110', '5125550150', '7135550150'].map((it) => cluster.verdict(it)));
     assert.deepEqual(verdicts, ['LISTED', 'CLEAR', 'UNKNOWN']);
+
+    // Only a change of the area codes is a risk.
+    await drop(tab, `texas-${day()}.txt`, '2145550110\n2145550111\n5125550110\n5125550111\n');
+    await sees(tab.locator('.plain'), 'complete list for 2 area codes');
+    await drop(tab, `texas-${day()}.txt`, '2145550110\n5125550110\n7135550110\n');
+    await sees(tab.locator('.note.warn'), 'complete list for 3 area codes');
   },
   { failing: /400/ },
 );

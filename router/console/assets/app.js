@@ -1,6 +1,7 @@
 // Starts the console: finds out who is signed in, and opens the page of the address.
 
 import { call, Failure } from './api.js';
+import { usesBrands } from './company.js';
 import { navigation } from './navigation.js';
 import { isHeld, Page } from './page.js';
 import { endSession, extendWhileActive, isPasswordSession } from './password.js';
@@ -8,15 +9,29 @@ import { resolve } from './routes.js';
 import { may, remember, session } from './session.js';
 import { endSignIn, finishSignIn, startSignIn } from './sso.js';
 import { askOtherTabs, onSignOutElsewhere, signOutOtherTabs } from './tabs.js';
-import { button, html, note, render, row } from './ui.js';
+import { button, hint, html, note, render, row } from './ui.js';
 
 /** Why the sign-in page is shown; undefined while it is not. @type {string | undefined} */
 let locked;
+/** Whether that is a failure. */
+let hasFailed = false;
 let visit = new AbortController();
 const frame = new Page(new AbortController().signal, () => drawHeader());
 const tenants = frame.task(async (signal) => {
   if (!may('cluster-wide', 'dnc:read')) return session.info?.user?.tenants ?? [];
-  return (await call('GET /api/v1/dnc/tenants', { signal, seconds: 5 })).tenants.map(({ name }) => name);
+  const all = (await call('GET /api/v1/dnc/tenants', { signal, seconds: 5 })).tenants;
+  session.hasTenants = all.length > 1;
+  return all.map(({ name }) => name);
+});
+let redraw = () => {};
+const needsSetup = async (/** @type {AbortSignal} */ signal) =>
+  may('dnc:write') && (await import('./pages/start/progress.js')).needsSetup(signal);
+/** Finds out which parts of the console the tenant needs. A part is shown if that cannot be read. */
+const parts = frame.task(async (signal) => {
+  const [setup, brands] = await Promise.all([needsSetup, usesBrands].map((ask) => ask(signal).catch(() => true)));
+  if (signal.aborted) return;
+  Object.assign(session, { needsSetup: setup, usesBrands: brands });
+  redraw();
 });
 const header = document.body.appendChild(document.createElement('header'));
 let main = document.body.appendChild(document.createElement('main'));
@@ -25,7 +40,7 @@ function drawHeader() {
   const isOpen = locked === undefined && session.info;
   document.body.classList.toggle('locked', !isOpen);
   const actions = {
-    changed: () => show(),
+    changed: () => [parts.run(), show()],
     signIn: () => lock(''),
     signOut,
   };
@@ -60,7 +75,7 @@ async function open(title, heading, load) {
       due = true;
     }),
   );
-  draw();
+  (redraw = draw)();
   drawHeader();
   scrollTo(0, 0);
   /** @type {HTMLElement} */ (main.querySelector('[autofocus]') ?? main.querySelector('h1')).focus();
@@ -101,7 +116,7 @@ function show() {
     const why = locked;
     return open('Sign in to dnc', '', async () => {
       const { default: signIn } = await import('./pages/sign-in.js');
-      return (page) => signIn(page, why, enter);
+      return (page) => signIn(page, why && note(hasFailed ? 'bad' : '', why), enter);
     });
   }
   if (location.hash === '#/account' && isPasswordSession(session.key)) {
@@ -119,7 +134,7 @@ function show() {
   const tab = (/** @type {View} */ it) =>
     html`<a href=${it.path} aria-current=${it.path === view.path ? 'page' : 'false'}>${it.tab}</a>`;
   const heading = [
-    entry.about && html`<p class="hint">${entry.about}</p>`,
+    hint(view.about || entry.about),
     entry.views.length > 1 ? html`<nav class="tabs" aria-label=${entry.title}>${entry.views.map(tab)}</nav>` : '',
   ];
   return open(entry.title, heading, async () => (await view.load()).default);
@@ -134,15 +149,17 @@ async function enter(info) {
   // A cluster can require every request to name its tenant.
   if (names.length && !names.includes(session.tenant))
     remember({ tenant: names.includes('default') ? 'default' : names[0] });
+  parts.run();
   show();
 }
 
 /** A user who has to sign in again continues with the same tenant. @param {string} why */
-function lock(why) {
+function lock(why, isFailure = false) {
   remember({ key: '', sso: undefined, name: '', tenant: why && session.tenant });
   session.handover = '';
+  parts.clear();
   if (session.info) session.info.user = undefined;
-  locked = why;
+  [locked, hasFailed] = [why, isFailure];
   drawHeader();
   show();
 }
@@ -153,9 +170,9 @@ async function signOut() {
   history.replaceState(null, '', '/');
   lock('');
   if (isPasswordSession(key))
-    await endSession(key).catch(() => lock('You are signed out here, but the server did not confirm it.'));
+    await endSession(key).catch(() => lock('You are signed out here, but the server did not confirm it.', true));
   if (!sso) return;
-  await endSignIn(sso).catch(() => lock("You are signed out of dnc, but not of your company's sign-in page."));
+  await endSignIn(sso).catch(() => lock("You are signed out of dnc, but not of your company's sign-in page.", true));
 }
 
 async function start() {
@@ -168,7 +185,8 @@ async function start() {
     else await startSignIn().catch(() => {});
   }
   session.info = info;
-  if (!info.user && (failure || info.authentication_required)) return lock(failure || (session.key && ended()));
+  if (!info.user && (failure || info.authentication_required))
+    return lock(failure || (session.key && ended()), Boolean(failure));
   if (!info.user) remember({ key: '', sso: undefined });
   return enter(info);
 }
@@ -179,14 +197,17 @@ const ended = () =>
     : 'Your API key is no longer valid. Sign in again.';
 
 session.refused = (wasWrite) => {
-  if (locked === undefined) lock(`${session.key && ended()}${wasWrite ? ' Your last change was not saved.' : ''}`);
+  if (locked === undefined)
+    lock(`${session.key && ended()}${wasWrite ? ' Your last change was not saved.' : ''}`, wasWrite);
 };
 extendWhileActive();
 onSignOutElsewhere(() => session.key && lock(''));
 addEventListener('tenants-changed', () => tenants.refresh());
+addEventListener('company-changed', () => parts.refresh());
 addEventListener('hashchange', ({ oldURL }) => {
   if (isHeld()) history.replaceState(null, '', oldURL);
   else if (session.info) show();
+  if (session.needsSetup && locked === undefined) parts.refresh();
 });
 // A file that is dropped next to its drop zone would replace the console.
 for (const type of ['dragover', 'drop']) {

@@ -24,7 +24,7 @@ function statusOf({ ground, since = '', expires_at: expires, removal, source = '
     expires ? Date.parse(expires) : Infinity,
   );
   const lastDay = end === Infinity ? '' : date(new Date(end - DAY_MS / 24).toISOString());
-  if (end <= Date.now()) return { tone: 'warn', label: 'Expired', detail: `Last day: ${lastDay}` };
+  if (end <= Date.now()) return { tone: '', label: 'Expired', detail: `Last day: ${lastDay}` };
   if (overdue.some((it) => it.trim().toLowerCase() === source.trim().toLowerCase()))
     return { tone: 'warn', label: 'Suspended', detail: `Import a new file from ${source}` };
   if (since > day()) return { tone: '', label: 'Not yet', detail: '' };

@@ -50,8 +50,13 @@ export function navigation(tenants, actions) {
   const link = (/** @type {Entry} */ it) =>
     html`<a href=${it.views[0].path} aria-current=${it.title === current ? 'page' : 'false'}
       @click=${() => setMenu(false)}>${icon(it.icon)}${it.title}</a>`;
-  const group = (/** @type {[string, Entry[]]} */ [name, entries]) => [name && html`<p>${name}</p>`, entries.map(link)];
-  return html`<div class="brand"><img src="/console/icon.svg" alt="" /><b>dnc</b>${manualLink('Manual', 'console')}</div>
+  const isListed = (/** @type {Entry} */ it) =>
+    it.views[0].path !== '#/start' || session.needsSetup || it.title === current;
+  const group = (/** @type {[string, Entry[]]} */ [name, entries]) => [
+    name && html`<p>${name}</p>`,
+    entries.filter(isListed).map(link),
+  ];
+  return html`<div class="brand"><img src="/console/icon.svg" alt="" /><b>dnc</b>${manualLink('Manual', 'manager')}</div>
     <button class="menu" type="button" aria-expanded="false"
       @click=${() => setMenu(!document.body.classList.contains('menu-open'))}>${icon('menu')}Menu</button>
     ${tenantChooser(tenants, actions.changed)}

@@ -12,6 +12,12 @@ export const session = {
   handover: '',
   /** Whether this tab has scrubbed a file. */
   hasScrubbed: false,
+  /** Whether there is more than one tenant. */
+  hasTenants: false,
+  /** Whether the sidebar lists Get started. */
+  needsSetup: false,
+  /** Whether forms ask for a brand. */
+  usesBrands: false,
   /** The number of uploads and long changes in progress. They count as the user's activity. */
   transfers: 0,
   /** Called when the router rejects the key. @type {(wasWrite: boolean) => void} */

@@ -132,12 +132,22 @@ export const LIST_TYPES = {
 /** @param {string} type */
 export const isLineType = (type) => type === 'wireless_blocks' || type.startsWith('ported_to_');
 
-/** @param {{ registry?: string, type?: string, jurisdiction?: string }} list */
-export function listName({ registry = '', type, jurisdiction }) {
-  if (registry === 'federal') return 'National DNC list';
-  // A check's result has no jurisdiction, but state lists are named by their state's code.
-  const state = jurisdiction || US_STATES.find(([code]) => code === `US-${registry.toUpperCase()}`)?.[0];
-  return state && (type ?? 'state') === 'state' ? `${stateName(state)} DNC list` : `${registry} list`;
+/** @typedef {{ registry?: string, type?: string, jurisdiction?: string }} NamedList */
+
+/** The state that keeps a list. A check's result has only the registry's name, such as `tx`. @param {NamedList} list */
+export function stateOfList({ registry = '', type = 'state', jurisdiction }) {
+  if (type !== 'state') return undefined;
+  const letters = (/** @type {string} */ text) => text.toLowerCase().replace(/[^a-z\d]/g, '');
+  const isNamed = (/** @type {Choice} */ [code, name]) =>
+    code === `US-${registry.toUpperCase()}` || letters(name) === letters(registry);
+  return jurisdiction || US_STATES.find(isNamed)?.[0];
+}
+
+/** The same title as in findings, mail and receipts: see core/src/registry/title.rs. @param {NamedList} list */
+export function listName(list) {
+  if (list.registry === 'federal') return 'National DNC list';
+  const state = stateOfList(list);
+  return state ? `${stateName(state)} DNC list` : `${list.registry ?? ''} list`;
 }
 
 /** The rule that closes the calling hours, with its place by name. @param {string} rule */

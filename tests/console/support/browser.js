@@ -96,10 +96,35 @@ export const press = (within, name) => within.getByRole('button', { name, exact:
 
 export const sees = (within, text) => within.getByText(text).first().waitFor();
 
-export const go = async (tab, name) => {
-  await tab.getByRole('navigation', { name: 'Pages' }).getByRole('link', { name, exact: true }).click();
-  await tab.getByRole('heading', { name, level: 1 }).waitFor();
-};
+/** The entries of the sidebar, by the names of their tabs. */
+const ENTRY_OF = Object.fromEntries(
+  Object.entries({
+    'DNC lists': ['Rules', 'What to buy'],
+    'Internal DNC list': ['Text replies'],
+    'Reports and evidence': ['Report', 'Call logs', 'Evidence'],
+    Integrations: ['Webhooks'],
+    System: ['Backups', 'Alerts', 'Health'],
+  }).flatMap(([entry, tabs]) => tabs.map((name) => [name, entry])),
+);
+
+/** Follows a link. The heading stays the same between tabs, so this waits until the old page is gone. */
+async function follow(tab, navigation, name) {
+  const link = navigation.getByRole('link', { name, exact: true });
+  const isNew = (await link.getAttribute('href')) !== (new URL(tab.url()).hash || '#/');
+  const old = await tab.$('main');
+  await link.click();
+  if (isNew) await old.waitForElementState('hidden');
+}
+
+export const openTab = (tab, name) => follow(tab, tab.locator('.tabs'), name);
+
+/** Opens an entry of the sidebar, or one of its tabs. */
+export async function go(tab, name) {
+  const entry = ENTRY_OF[name] ?? name;
+  await follow(tab, tab.getByRole('navigation', { name: 'Pages' }), entry);
+  await tab.getByRole('heading', { name: entry, level: 1 }).waitFor();
+  if (entry !== name) await openTab(tab, name);
+}
 
 export async function fill(within, fields) {
   for (const [label, value] of Object.entries(fields)) await within.getByLabel(label, { exact: true }).fill(value);

@@ -20,7 +20,7 @@ export const auditWarnings = (log) => [
       )
     : '',
   log?.open && log.policy.recording === 'off' ? note('warn', 'Checks are not being recorded for this tenant.') : '',
-  log?.open && log.problem ? note('warn', sentence(log.problem)) : '',
+  log?.open && log.problem ? note('bad', sentence(log.problem)) : '',
 ];
 
 /** @param {Page} page @param {ReturnType<typeof auditStatus>} log */

@@ -63,7 +63,7 @@ export default function certificate(page) {
         : hint(
             "Twilio and other providers deliver STOP messages only to a name with a public certificate. The server can get one from Let's Encrypt for free.",
           ),
-      problem && note('warn', sentence(`the last renewal failed, and is retried: ${problem}`)),
+      problem && note('bad', sentence(`the last renewal failed, and is retried: ${problem}`)),
       change.view(),
     ),
     it.ca && card("The server's own certificate", trustSteps({ ...it, public_name: '', problem, expires_at: null })),

@@ -3,12 +3,16 @@
 import { call } from '../api.js';
 import { bytes, count, DAY_MS, duration, some, time } from '../format.js';
 import { badge, card, hint, html, note, shown, status as banner, table, tiles } from '../ui.js';
+import { sentence } from '../words.js';
+
+/** One healthy node has nothing to say about its shards. @param {Api.ClusterStatus} status */
+const showsShards = (status) => status.nodes.length > 1 || !status.healthy;
 
 /** @param {Api.ClusterStatus} status */
 function health(status) {
   const down = status.problems.some((it) => it.severity === 'down');
   /** @type {[Tone, string]} */
-  const [tone, word] = status.healthy ? ['good', 'Healthy'] : down ? ['bad', 'Down'] : ['warn', 'Degraded'];
+  const [tone, word] = status.healthy ? ['good', 'Healthy'] : ['bad', down ? 'Down' : 'Degraded'];
   const margin = status.depends_on_one_machine
     ? html`<p>The service depends on one machine. If it fails, calls stop, and only a backup elsewhere has your data.</p>`
     : html`<p>Can survive ${some(status.failures_tolerated, 'server failure')}, if each node has its own machine.</p>`;
@@ -16,7 +20,7 @@ function health(status) {
     html`<div role="status">${banner(tone, status.healthy ? 'check' : 'alert', word, margin)}</div>`,
     status.problems.map((it) =>
       note(
-        it.severity === 'down' ? 'bad' : it.severity === 'notice' ? '' : 'warn',
+        it.severity === 'notice' ? '' : 'bad',
         html`<b>${it.severity}:</b> ${it.what}<p><b>What to do:</b> ${it.advice}</p>`,
       ),
     ),
@@ -24,18 +28,24 @@ function health(status) {
     status.findings
       .filter((it) => /^(certificate|archive_|audit_)/.test(it.code))
       .map((it) =>
-        note(it.severity === 'critical' ? 'bad' : 'warn', it.message, html`<p><b>What to do:</b> ${it.fix}</p>`),
+        note(
+          it.severity === 'critical' ? 'bad' : it.severity === 'warning' ? 'warn' : '',
+          sentence(it.message),
+          html`<p><b>What to do:</b> ${it.fix}</p>`,
+        ),
       ),
-    tiles({
-      'Shards with a leader': `${status.shards_led} of ${status.shards}`,
-      'Missing a replica': status.shards_under_replicated,
-      'Without a quorum': status.shards_without_majority,
-      ...(status.zone_tolerance &&
-        !status.depends_on_one_machine && {
-          'Zones that must stay up': status.zone_tolerance.critical_zones.join(', ') || 'none',
-        }),
-      'Catalog revision': count(status.revision),
-    }),
+    showsShards(status)
+      ? tiles({
+          'Shards with a leader': `${status.shards_led} of ${status.shards}`,
+          'Missing a replica': status.shards_under_replicated,
+          'Without a quorum': status.shards_without_majority,
+          ...(status.zone_tolerance &&
+            !status.depends_on_one_machine && {
+              'Zones that must stay up': status.zone_tolerance.critical_zones.join(', ') || 'none',
+            }),
+          'Catalog revision': count(status.revision),
+        })
+      : '',
   ];
 }
 
@@ -70,7 +80,7 @@ const nodes = (/** @type {Api.ClusterStatus} */ status) =>
     Zone: (it) => it.zone,
     State: (it) =>
       it.answers
-        ? badge(it.duty === 'serving' ? 'info' : 'warn', it.duty)
+        ? badge(it.duty === 'serving' ? 'info' : '', it.duty)
         : [badge('bad', 'not responding'), hint(it.error)],
     Replicas: (it) => [
       it.replicas,
@@ -92,7 +102,7 @@ function moves({ plan }) {
 }
 
 /** @type {Record<string, Tone>} */
-const REPLICA_TONES = { leader: 'info', follower: '', incoming: '', loading: 'warn' };
+const REPLICA_TONES = { leader: 'info', follower: '', incoming: '', loading: '' };
 
 const shards = (/** @type {Api.ClusterShards} */ { shards }) =>
   table('Shards', shards, {
@@ -116,7 +126,6 @@ export default function cluster(page) {
       health(it),
       card('Nodes', nodes(it)),
       card('Processes', processes(it)),
-      card('Rebalancing', moves(it)),
-      card('Shards', shown(placed, shards)),
+      showsShards(it) ? [card('Rebalancing', moves(it)), card('Shards', shown(placed, shards))] : '',
     ]);
 }

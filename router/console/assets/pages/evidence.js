@@ -46,8 +46,33 @@ const EVENTS = {
   policy_document_part: 'Part of the written policy stored',
 };
 
+const MAX_RECEIPTS = 25;
+/** How far the clocks of a scrub's client and of the router may differ. */
+const CLOCK_SLACK_MS = 5000;
+
+const isScrub = (/** @type {Api.AuditRecord} */ it) => it.call_id?.startsWith('scrub-');
+
+/**
+ * The files of these records' scrubs. Only a receipt has both the ID and the file, so those of the same time are read.
+ * @param {Api.AuditRecord[]} records @param {AbortSignal} signal @returns {Promise<{ scrub_id: string, input: { name: string } }[]>}
+ */
+async function receiptsOf(records, signal) {
+  const times = records.filter(isScrub).map((it) => Date.parse(it.at));
+  if (!times.length) return [];
+  const { records: scrubs } = await call('GET /api/v1/dnc/history', { query: { kind: 'scrub', limit: 1000 }, signal });
+  const ranThen = (/** @type {Api.ImportRecord} */ { started_at: start, finished_at: end }) =>
+    end && times.some((at) => at >= Date.parse(start) - CLOCK_SLACK_MS && at <= Date.parse(end) + CLOCK_SLACK_MS);
+  const receipts = [];
+  for (const { import_id: id } of scrubs.filter(ranThen).slice(0, MAX_RECEIPTS)) {
+    const { receipt } = await call('GET /api/v1/dnc/history/{id}', { path: { id }, signal });
+    if (receipt) receipts.push(JSON.parse(receipt));
+  }
+  return receipts;
+}
+
 /** A verdict here is from the past, so it has no color. @param {Api.AuditRecord} it */
-function eventOf({ event, verdict, details = {} }) {
+function eventOf(it) {
+  const { event, verdict, details = {} } = it;
   if (event in EVENTS) return EVENTS[event];
   if (!verdict) return sentence(words(event)).slice(0, -1);
   const warned = [
@@ -56,7 +81,7 @@ function eventOf({ event, verdict, details = {} }) {
     ['broken', 'doubtful'].includes(details.state_rules) && 'STATE RULE',
     ['broken', 'doubtful'].includes(details.attempts) && 'AT LIMIT',
   ].filter(Boolean);
-  return `Checked: was ${verdict}${verdict === 'CLEAR' && warned.length ? `, with a warning: ${warned.join(', ')}` : ''}`;
+  return `${isScrub(it) ? 'Scrubbed' : 'Checked'}: was ${verdict}${verdict === 'CLEAR' && warned.length ? `, with a warning: ${warned.join(', ')}` : ''}`;
 }
 
 /** The number's time zone, or nothing if the user must choose it. @param {Query} query @param {AbortSignal} signal */
@@ -111,11 +136,11 @@ export default function evidence(page) {
   const first = { phone_number: phone(takeHandover()) };
   const log = auditStatus(page);
   const hold = legalHold(page, log);
-  const history = page.task(async (signal, /** @type {Query} */ query) => ({
-    query,
-    ...(await call('GET /api/v1/dnc/audit/records', { query, signal, seconds: 60 })),
-    zone: await zoneOf(query, signal),
-  }));
+  const history = page.task(async (signal, /** @type {Query} */ query) => {
+    const found = await call('GET /api/v1/dnc/audit/records', { query, signal, seconds: 60 });
+    const receipts = await receiptsOf(found.records, signal).catch(() => []);
+    return { query, ...found, receipts, zone: await zoneOf(query, signal) };
+  });
   const proving = page.task((signal, /** @type {string} */ id) =>
     download(`proof-${id.replace(':', '-')}.json`, 'GET /api/v1/dnc/audit/records/{id}/proof', {
       path: { id },
@@ -127,7 +152,7 @@ export default function evidence(page) {
     const name = `evidence-${String(query.phone_number).replace(/\D/g, '')}`;
     return [
       note(
-        it.violations || it.undetermined || it.omissions.length ? 'warn' : 'info',
+        it.violations ? 'bad' : it.undetermined || it.omissions.length ? 'warn' : '',
         it.calls
           ? html`<b>${some(it.calls, 'call')}, ${some(it.violations, 'violation')}${it.undetermined ? `, ${it.undetermined} undetermined` : ''}.</b> `
           : html`<b>No calls to this number ${it.omissions.length ? 'are on record' : 'were reported'} in this period.</b> Violations can be found only in
@@ -157,9 +182,9 @@ export default function evidence(page) {
   if (first.phone_number) history.run(first);
 
   /** @typedef {NonNullable<typeof history.value>} History */
-  const records = (/** @type {History} */ { records, behind, omissions, cursor, query }) => [
+  const records = (/** @type {History} */ { records, receipts, behind, omissions, cursor, query }) => [
     behind
-      ? note('warn', 'Some recent records are not archived yet, so they are not shown. Search again in a moment.')
+      ? note('', 'Some recent records are not archived yet, so they are not shown. Search again in a moment.')
       : '',
     omissions?.length ? note('warn', `This result may be incomplete: ${omissions.join('; ')}.`) : '',
     table(
@@ -167,7 +192,10 @@ export default function evidence(page) {
       records.sort((a, b) => Date.parse(a.at) - Date.parse(b.at)),
       {
         Time: (it) => time(it.at),
-        Event: (it) => html`<b>${eventOf(it)}</b>`,
+        Event: (it) => [
+          html`<b>${eventOf(it)}</b>`,
+          hint(receipts.find(({ scrub_id: id }) => it.call_id?.startsWith(id))?.input.name),
+        ],
         Details: detailsOf,
         Actions: (it) => button('Proof', () => proving.run(it.id), `of record ${it.id}`),
       },

@@ -23,7 +23,7 @@ import {
 import { ROLES } from '../words.js';
 
 /** @type {Record<string, [Tone, string]>} */
-const STATES = { active: ['good', 'Active'], invited: ['warn', 'Invited'], disabled: ['', 'Disabled'] };
+const STATES = { active: ['good', 'Active'], invited: ['', 'Invited'], disabled: ['', 'Disabled'] };
 
 /** @param {Page} page */
 export default function people(page) {

@@ -8,7 +8,7 @@ import { startSignIn } from '../sso.js';
 import { field, folded, form, hint, html, note, outcome, primary, submit } from '../ui.js';
 import { sentence } from '../words.js';
 
-/** @param {Page} page @param {string} why the last session ended @param {(info: Api.SessionInfo) => void} enter */
+/** @param {Page} page @param {unknown} why the last session ended @param {(info: Api.SessionInfo) => void} enter */
 export default function signIn(page, why, enter) {
   const hasSso = session.info?.single_sign_on;
   const hasPasswords = session.info?.password_sign_in;
@@ -55,7 +55,7 @@ export default function signIn(page, why, enter) {
     hint('The key is kept until you sign out or close all tabs of the console.'),
   ];
   return () => html`<section>
-    ${why && note('warn', why)}
+    ${why}
     ${hasSso ? [primary('Sign in with your company account', () => redirect.run()), outcome(redirect)] : ''}
     ${hasPasswords ? withPassword() : ''}
     ${hasSso || hasPasswords ? folded('Use an API key instead', withKey()) : withKey()}

@@ -139,7 +139,7 @@ export default function tenants(page) {
   function notes(tenants) {
     const all = tenants.filter((it) => !it.closed).flatMap(notesOf);
     const more = all.length > MAX_NOTES && `And ${some(all.length - MAX_NOTES, 'more note')}.`;
-    return [all.slice(0, MAX_NOTES).map((it) => note('warn', explained(it))), hint(more)];
+    return [all.slice(0, MAX_NOTES).map((it) => note(it.level === 'info' ? '' : 'warn', explained(it))), hint(more)];
   }
 
   /** @param {Api.Holds} holds */

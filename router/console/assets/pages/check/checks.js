@@ -1,6 +1,7 @@
 // Checks whose CLEAR expires: after a minute, when the calling hours end, or when the router goes away.
 
 import { call, Failure, request } from '../../api.js';
+import { brandField } from '../../company.js';
 import { recordedName } from '../../session.js';
 import { field, select } from '../../ui.js';
 import { TECHNOLOGIES } from '../../words.js';
@@ -9,7 +10,7 @@ const FRESH_MS = 60_000;
 
 /** The fields that describe a call. */
 export const callFields = () => [
-  field('Brand', 'brand', { hint: 'any' }),
+  brandField('Brand', 'any'),
   field('Campaign', 'campaign', { hint: 'any' }),
   select('How you call', 'technology', [['', 'Company default'], ...Object.entries(TECHNOLOGIES)]),
 ];

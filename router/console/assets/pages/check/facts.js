@@ -6,7 +6,17 @@ import { icon } from '../../icons.js';
 import { placeName } from '../../places.js';
 import { may } from '../../session.js';
 import { hint, html, link } from '../../ui.js';
-import { BASES, FAULTS, TECHNOLOGIES, listName, reasonText, ruleText, sentence, stateFinding } from '../../words.js';
+import {
+  BASES,
+  FAULTS,
+  TECHNOLOGIES,
+  listName,
+  reasonText,
+  ruleText,
+  sentence,
+  stateFinding,
+  stateOfList,
+} from '../../words.js';
 import { POLICY_CAUSES } from './verdict.js';
 
 /** @typedef {[tone: Tone, text: unknown, detail?: unknown]} Fact */
@@ -36,14 +46,19 @@ function internal({ evidence, reasons, verdict }, optOuts) {
 }
 
 /** @param {Api.Answer} answer @returns {Fact[]} */
-function lists({ evidence, exemption, missing = [], unknown_cause: cause }) {
+function lists({ evidence, exemption, hours, missing = [], unknown_cause: cause }) {
+  /** Another state's list matters only if the number is on it. @param {Api.Evidence} list */
+  function isOfOtherState(list) {
+    const state = stateOfList(list);
+    return state && hours?.places.length && !hours.places.includes(state);
+  }
   /** @type {Fact[]} */
   const facts = [];
   for (const it of evidence.filter((it) => !it.suppression_id && !it.rule_id)) {
     const dated = `List dated ${date(it.list_date)}`;
     if (it.lifted) facts.push(['info', `On the ${listName(it)}, but exempt: ${BASES[exemption?.ground ?? '']}`, dated]);
     else if (it.listed) facts.push(['bad', `On the ${listName(it)}`, dated]);
-    else if (!missing.some(({ registry }) => registry === it.registry))
+    else if (!isOfOtherState(it) && !missing.some(({ registry }) => registry === it.registry))
       facts.push(['', `Not on the ${listName(it)}`, dated]);
   }
   for (const it of missing) {

@@ -14,6 +14,13 @@ import { hasClosure, verdictOf, VERDICTS } from './verdict.js';
 const banner = (tone, word, meaning, detail, hours = '') =>
   html`<div class="banner ${tone}"><strong>${word}</strong><div><b>${meaning}</b><p>${detail}</p></div>${hours}</div>`;
 
+/** The next number replaces this one. */
+function selectNumber() {
+  const input = /** @type {HTMLInputElement | null} */ (document.querySelector('.lookup .number input'));
+  input?.focus();
+  input?.select();
+}
+
 /** @param {Page} page */
 export default function lookup(page) {
   const first = takeHandover();
@@ -76,16 +83,15 @@ export default function lookup(page) {
 
   /** Also offered if the check failed: an opt-out must never depend on it. @param {Fields} lookedUp */
   const optOut = (lookedUp) => html`<section class="opt-out">
-    <div><h2>Did they ask not to be called?</h2>${hint('This blocks the number immediately, for all brands and campaigns.')}</div>
-    ${form((fields) => adding.once(lookedUp, fields), nameField(), html`<button class="danger">Add to internal DNC list</button>`)}
+    <div><h2>Did they ask not to be called?</h2>${hint('This blocks the number immediately, for all your calls.')}</div>
+    ${form((fields) => adding.once(lookedUp, fields).then(selectNumber), nameField(), html`<button class="danger">Add to internal DNC list</button>`)}
   </section>`;
 
   /** @type {Send} */
-  function submitted(fields, element) {
+  function submitted(fields) {
     adding.clear();
     check(fields);
-    // The next number replaces this one.
-    element.querySelector('input')?.select();
+    selectNumber();
   }
 
   const input = html`<label class="number">Phone number<input name="number" type="tel" value=${first} required autofocus
@@ -95,7 +101,7 @@ export default function lookup(page) {
     const answer = checked.value?.results[0];
     const history = link('Evidence for this number', '#/evidence', { handover: answer?.phone_number });
     return html`<section class="lookup" @input=${forget}>${form(submitted, input, submit('Look up'), moreOptions(callFields()))}</section>
-      <div role="status">${checked.error ? banner('warn', 'NO RESULT', 'Do not call: the check failed.', checked.error.message) : shown(checked, result)}</div>
+      <div role="status">${checked.error ? banner('bad', 'NO RESULT', 'Do not call: the check failed.', checked.error.message) : shown(checked, result)}</div>
       ${outcome(adding, (message) => note('info', message))}
       ${asked && !checked.busy && !answer?.error && !adding.value ? optOut(asked) : ''}
       ${answer && !['INVALID', 'EXPIRED'].includes(verdictOf(answer, !checked.value?.expired)) ? cardWith('Why', history, facts(answer, optOuts.value, exemptions.value)) : ''}`;

@@ -2,6 +2,7 @@
 
 import { call } from '../../api.js';
 import { changes } from '../../changes.js';
+import { brandField } from '../../company.js';
 import { date, phone } from '../../format.js';
 import { may, recordedName } from '../../session.js';
 import {
@@ -47,7 +48,7 @@ export default function exemptions(page) {
           field('Date', 'since', { type: 'date', required: true }),
           field('Proof', 'proof', { hint: 'Order 4711, or a link' }),
           field("Consumer's name", 'consumer_name'),
-          field('Only for this brand', 'brand', { hint: 'all brands' }),
+          brandField('Only for this brand', 'all brands'),
           field('The purchase has an open contract', 'open_contract', { type: 'checkbox' }),
           field('The consent is for informational calls only', 'informational', { type: 'checkbox' }),
           nameField(),

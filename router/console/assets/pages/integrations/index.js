@@ -85,7 +85,7 @@ export function connector(page, changed) {
   /** @param {IntegrationReplies} it */
   const tested = (it) =>
     note(
-      it.verdict === 'CLEAR' ? 'good' : 'warn',
+      it.verdict === 'CLEAR' ? 'good' : '',
       html`<b>${it.verdict === 'CLEAR' ? 'The call would be placed.' : 'The call would be blocked.'}</b> ${recipe.name} gets <code>${it[recipe.reply]}</code>. `,
       it.verdict === 'CLEAR' ? '' : link('See why', '#/lookup', { handover: number }),
     );
@@ -96,7 +96,7 @@ export function connector(page, changed) {
     const target = targetOf(status, recipe.listener, key);
     if (!target)
       return note(
-        'warn',
+        '',
         html`This connection is turned off. Ask the person who runs dnc to ${manualLink('turn it on', 'integrations/README')}.`,
       );
     const isLocal = /^(127\.|localhost$|\[::1\])/.test(target.host || location.hostname);

@@ -11,6 +11,7 @@ const TYPES = [
   'number.suppressed',
   'number.released',
   'review.needed',
+  'leads.blocked',
   'list.synced',
   'list.expiring',
   'provider.status',
@@ -103,14 +104,14 @@ export default function events(page) {
       submit('Filter'),
       button(paused ? 'Resume' : 'Pause', () => restart(!paused)),
     ),
-    html`<div role="status"><p class="hint">${paused ? 'Paused' : state}. Showing up to ${KEPT} recent events.</p>${failure && note('warn', failure)}</div>`,
+    html`<div role="status"><p class="hint">${paused ? 'Paused' : state}. Showing up to ${KEPT} recent events.</p>${failure && note('bad', failure)}</div>`,
     table(
       'Events',
       kept,
       {
         Time: (it) => time(it.time),
         Type: (it) => it.type.slice(4),
-        Severity: (it) => badge(SEVERITIES.indexOf(it.severity) > 1 ? 'warn' : '', it.severity),
+        Severity: (it) => badge(it.severity === 'CRITICAL' ? 'bad' : '', it.severity),
         Number: (it) => (it.subject?.startsWith('+') ? phone(it.subject) : ''),
         // A verdict here is of the past.
         Details: ({ data: { verdict, ...rest } }) =>

@@ -1,10 +1,12 @@
 // The internal DNC list: search, add, remove, undo and export.
 
-import { explained, notesOf } from '../../advice.js';
+import { notesOf } from '../../advice.js';
 import { call } from '../../api.js';
 import { changes } from '../../changes.js';
+import { brandField } from '../../company.js';
 import { download } from '../../files.js';
 import { date, dateOfTime, day, phone, time } from '../../format.js';
+import { noteOf } from '../../notes.js';
 import { may, recordedName } from '../../session.js';
 import {
   button,
@@ -44,7 +46,7 @@ export default function optOuts(page) {
     change.ask(
       {
         title: 'Add a number',
-        text: 'It is blocked immediately. Leave the brand empty to block it for all calls.',
+        text: 'It is blocked immediately.',
         action: 'Add',
         fields: [
           field('Phone number', 'phone_number', { type: 'tel', required: true }),
@@ -54,7 +56,7 @@ export default function optOuts(page) {
             ['company', 'Our company'],
           ]),
           field('Request date, if earlier', 'requested_at', { type: 'date' }),
-          field('Only for this brand', 'brand', { hint: 'all brands' }),
+          brandField('Only for this brand', 'all brands'),
           nameField(),
         ],
       },
@@ -74,7 +76,7 @@ export default function optOuts(page) {
         const ended = added.exemptions_ended ? ' Its exemptions have ended.' : '';
         return [
           `${phone(added.phone_number)} is now on your internal DNC list.${ended}`,
-          notesOf(added).map((it) => hint(explained(it))),
+          notesOf(added).map((it) => noteOf(it)),
         ];
       },
     );

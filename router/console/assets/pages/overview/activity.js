@@ -2,17 +2,18 @@
 
 import { svg } from '/console/vendor/lit-html.js';
 
+import { plot, scaleTop } from '../../bars.js';
 import { count, formatted } from '../../format.js';
 import { cardWith, folded, html, shown, table } from '../../ui.js';
 
 /** @typedef {{ label: string, checks: number, blocked: number, optOuts: number }} Bucket */
 
 const DAYS = 14;
-/** @type {['checks' | 'blocked' | 'optOuts', string, Tone][]} */
+/** @type {['checks' | 'blocked' | 'optOuts', string][]} */
 const FIGURES = [
-  ['checks', 'Numbers checked', 'info'],
-  ['blocked', 'Blocked', 'bad'],
-  ['optOuts', 'New opt-outs', 'warn'],
+  ['checks', 'Numbers checked'],
+  ['blocked', 'Blocked'],
+  ['optOuts', 'New opt-outs'],
 ];
 
 /** The hours of today, or the last days. @param {Api.HourCounts[]} hours @param {boolean} isToday @param {Date} now */
@@ -33,21 +34,21 @@ export function buckets(hours, isToday, now) {
 }
 
 /** @param {Bucket[]} all @param {typeof FIGURES[0]} figure */
-function chart(all, [key, name, tone]) {
-  const [total, most] = [all.reduce((sum, it) => sum + it[key], 0), Math.max(1, ...all.map((it) => it[key]))];
+function chart(all, [key, name]) {
+  const [total, most] = [all.reduce((sum, it) => sum + it[key], 0), scaleTop(all.map((it) => it[key]))];
   const bar = (/** @type {Bucket} */ it, /** @type {number} */ at) => {
-    const height = it[key] ? Math.max(4, (100 * it[key]) / most) : 2;
-    return svg`<rect class=${it[key] ? '' : 'none'} x=${at + 0.12} width="0.76" y=${100 - height} height=${height}>
+    const height = it[key] ? Math.max(2, (100 * it[key]) / most) : 0;
+    return svg`<rect x=${at + 0.12} width="0.76" y=${100 - height} height=${height}>
       <title>${it.label}: ${count(it[key])}</title></rect>`;
   };
-  return html`<figure class="bars ${tone}"><figcaption>${name}<b>${count(total)}</b></figcaption>
-    <svg viewBox="0 0 ${all.length} 100" preserveAspectRatio="none" aria-hidden="true">${all.map(bar)}</svg>
-    <p aria-hidden="true">${[0, all.length / 2, -1].map((at) => html`<span>${all.at(at)?.label}</span>`)}</p></figure>`;
+  const labels = [0, all.length / 2, -1].map((at) => all.at(at)?.label);
+  return html`<figure class="bars info"><figcaption>${name}<b>${count(total)}</b></figcaption>
+    ${plot(most, all.map(bar), labels)}</figure>`;
 }
 
 /** @param {Page} page @param {Shown<Api.Activity>} task */
 export default function activity(page, task) {
-  let isToday = true;
+  let isToday = false;
   const choice = (/** @type {string} */ text, /** @type {boolean} */ today) =>
     html`<button type="button" aria-pressed=${isToday === today} @click=${() => [(isToday = today), page.draw()]}>${text}</button>`;
 

@@ -3,7 +3,7 @@
 import { call } from '../../api.js';
 import { changes } from '../../changes.js';
 import { count, day } from '../../format.js';
-import { may } from '../../session.js';
+import { may, session } from '../../session.js';
 import { card, cardWith, columns, hint, html, link, shown, table } from '../../ui.js';
 import { listName } from '../../words.js';
 import { age } from '../lists/age.js';
@@ -34,7 +34,9 @@ function compliance(page) {
   return (optOuts) => {
     const [waiting, found] = [reviews.value, violations.value];
     const violationCount = found
-      ? counted(found.violations, found.cursor)
+      ? found.violations.length || found.cursor
+        ? counted(found.violations, found.cursor)
+        : 'None found'
       : found === null
         ? 'Not recorded'
         : missing(violations);
@@ -49,7 +51,7 @@ function compliance(page) {
       hint(
         isIncomplete
           ? 'Some calls are undetermined or missing, so there may be more violations. See the report.'
-          : 'Violations are found in the call logs that you upload.',
+          : 'Only the calls in the logs that you upload are checked for violations.',
       ),
     );
   };
@@ -90,7 +92,7 @@ export default function overview(page) {
   const ages = ({ lists, findings }) =>
     cardWith(
       'DNC lists',
-      link('Manage', '#/lists'),
+      [link('What to buy', '#/lists/buy'), html`<span aria-hidden="true">·</span>`, link('Manage', '#/lists')],
       table(
         'List ages',
         lists,
@@ -102,11 +104,10 @@ export default function overview(page) {
   return () => [
     html`<div role="status">${shown(facts, readiness)}</div>`,
     steps?.value && setup(steps.value),
-    facts.value?.findings.length
-      ? card('Needs attention', findings(facts.value.findings, facts.value.lists, change))
-      : '',
+    facts.value?.findings.length ? card('Needs attention', findings(facts.value.findings, change)) : '',
     change.view(),
     charts(),
     columns(facts.value && ages(facts.value), records?.(counts.value?.active_opt_outs)),
+    session.needsSetup ? '' : hint(link('Open the setup checklist', '#/start')),
   ];
 }

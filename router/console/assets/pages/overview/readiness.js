@@ -113,13 +113,22 @@ export function readiness({ groups, lists, findings, settings, policies, isSetUp
     closed.length && policies.hours !== 'enforce' ? paragraph('Calls outside these hours are not blocked.') : '',
   ];
   const warning = (/** @type {string} */ headline) => status('warn', 'alert', headline, details);
+  // Calls that a policy or a rule blocks on purpose are no risk.
+  const isRisky =
+    blocked.some((it) => it.verdict !== 'LISTED') ||
+    uncounted.length ||
+    (needList.length && policies.state_rules !== 'enforce') ||
+    (needConsent.length && policies.consent !== 'enforce') ||
+    (closed.length && policies.hours !== 'enforce') ||
+    findings.some((it) => it.code === 'list_never_loaded');
+  const tone = isRisky ? 'warn' : '';
   const open = verified.filter(
     (it) => it.verdict === 'CLEAR' && it.hours.allowed && !it.lacks_consent && !needList.includes(it),
   );
   if (needList.length === verified.length)
     return policies.state_rules === 'enforce' ? no(details) : warning('Load the state lists before you call');
   if (closed.length === verified.length)
-    return status('warn', 'clock', 'Not right now: calling hours are closed', details);
+    return status(isSetUp ? tone : 'warn', 'clock', 'Not right now: calling hours are closed', details);
   if (!isSetUp) {
     const why = paragraph(
       'Your company has not said how it calls, so the strictest rules for hours and consent apply.',
@@ -134,7 +143,7 @@ export function readiness({ groups, lists, findings, settings, policies, isSetUp
     return warning('Calls to new leads are not blocked, but may break the law');
   if (!open.length) return warning("You can't call new leads right now");
   if (blocked.length || needList.length || needConsent.length || uncounted.length)
-    return warning('You can call, but not everywhere');
+    return status(tone, isRisky ? 'alert' : 'info', 'You can call, but not everywhere', details);
   if (findings.some((it) => it.code === 'list_never_loaded')) return warning('Load the litigator list before you call');
   const where = closed.length ? `in ${areasOf(open).length} of ${areasOf(groups).length} area codes` : 'right now';
   return status('good', 'check', `You can call ${where}`, details);

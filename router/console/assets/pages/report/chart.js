@@ -2,11 +2,10 @@
 
 import { svg } from '/console/vendor/lit-html.js';
 
+import { plot, scaleTop } from '../../bars.js';
 import { count, date, DAY_MS, some } from '../../format.js';
 import { cardWith, folded, html, table } from '../../ui.js';
 
-/** The height of the highest bar, of 100. The marks are above it. */
-const HIGHEST = 84;
 /** The bars of a shorter period are no wider than those of this many days. */
 const MIN_DAYS = 14;
 
@@ -24,12 +23,13 @@ export function callsByDay(days, period) {
   if (!days.length) return '';
   const all = everyDay(days, period);
   const most = Math.max(1, ...days.map((it) => it.calls));
+  const top = scaleTop([most]);
   const slot = all.length / Math.max(all.length, MIN_DAYS);
   const bar = (/** @type {Api.CallDay} */ it, /** @type {number} */ at) => {
-    const height = it.calls ? Math.max(4, (HIGHEST * it.calls) / most) : 2;
+    const height = it.calls ? Math.max(2, (100 * it.calls) / top) : 0;
     const [x, width] = [at + 0.5 - 0.38 * slot, 0.76 * slot];
     return svg`<g><title>${date(it.date)}: ${some(it.calls, 'call')}, ${some(it.violations, 'violation')}</title>
-      <rect class=${it.calls ? '' : 'none'} x=${x} width=${width} y=${100 - height} height=${height} />
+      <rect x=${x} width=${width} y=${100 - height} height=${height} />
       ${it.violations ? svg`<path class="mark" d="M${x} ${85 - height}h${width}l${-width / 2} 11z" />` : ''}</g>`;
   };
   const marked = days.filter((it) => it.violations).length;
@@ -39,8 +39,7 @@ export function callsByDay(days, period) {
     'Calls by day',
     marked ? html`<span class="hint"><span class="key" aria-hidden="true">▼</span> Day with a violation</span>` : '',
     html`<figure class="bars days info"><figcaption>${summary}</figcaption>
-      <svg viewBox="0 0 ${all.length} 100" preserveAspectRatio="none" aria-hidden="true">${all.map(bar)}</svg>
-      <p aria-hidden="true">${ends.map((it) => html`<span>${date(it)}</span>`)}</p></figure>`,
+      ${plot(top, all.map(bar), ends.map(date))}</figure>`,
     folded(
       'Show as a table',
       table('Calls by day', days, {

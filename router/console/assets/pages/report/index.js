@@ -2,12 +2,12 @@
 
 import { call } from '../../api.js';
 import { changes } from '../../changes.js';
-import { companyFields, saveCompany } from '../../company.js';
+import { companyFields, newBrands, newBrandsField, saveCompany } from '../../company.js';
 import { download } from '../../files.js';
 import { count, date, day } from '../../format.js';
 import { zoneName } from '../../places.js';
 import { may } from '../../session.js';
-import { button, cardWith, field, form, hint, html, note, outcome, submit, tiles } from '../../ui.js';
+import { button, cardWith, field, form, hint, html, moreOptions, note, outcome, submit, tiles } from '../../ui.js';
 import { auditStatus, auditWarnings } from '../audit.js';
 import { callLogs, openRequests } from './call-logs.js';
 import { otherCalls, violations, violationsByKind } from './calls.js';
@@ -71,10 +71,19 @@ export default function report(page) {
         title: 'Company',
         text: 'Reports and evidence files show your legal name. Report days follow the time zone.',
         action: 'Save',
-        fields: companyFields(company),
+        fields: [
+          companyFields(company),
+          moreOptions(
+            newBrandsField(),
+            hint(
+              `If you call under several names, add all of them: any other name counts as no brand. Your brands: ${company?.brands.join('; ') || 'none'}.`,
+            ),
+          ),
+        ],
       },
       async (fields) => {
-        await saveCompany(fields);
+        await saveCompany(fields, newBrands(fields));
+        dispatchEvent(new Event('company-changed'));
         made.run();
         return 'Saved the company name and time zone.';
       },

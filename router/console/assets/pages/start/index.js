@@ -11,12 +11,11 @@ import { connector } from '../integrations/index.js';
 import { ftcConnection, ftcSteps } from '../lists/ftc.js';
 import load from '../lists/load.js';
 import { optOutImporter } from '../opt-outs/import.js';
+import { purchases } from './buy.js';
 import { progress, STEPS } from './progress.js';
-import stateLists from './states.js';
 
-/** The content of each step. @param {Page} page @param {() => void} changed @returns {Record<string, () => unknown>} */
-function contents(page, changed) {
-  const states = stateLists(page);
+/** The content of each step. @param {Page} page @param {ReturnType<typeof purchases>['states']} states @param {() => void} changed @returns {Record<string, () => unknown>} */
+function contents(page, states, changed) {
   const federal = load(page, { registry: 'federal', type: 'federal' }, () => [states.refresh(), changed()]);
   const ftc = may('cluster-wide') && ftcConnection(page, 'federal', () => [states.refresh(), changed()]);
   const [optOuts, customers, dialer] = [
@@ -65,7 +64,8 @@ export default function start(page) {
     open ??= STEPS.findIndex(({ id }) => !done[id]);
     return done;
   });
-  const content = contents(page, () => state.refresh());
+  const { states, others } = purchases(page);
+  const content = contents(page, states, () => state.refresh());
 
   /** @param {number} at */
   function go(at) {
@@ -82,7 +82,7 @@ export default function start(page) {
     return html`<li class=${done[id] ? 'good' : ''}>
       <h2><button type="button" aria-expanded=${at === open} @click=${() => go(at === open ? -1 : at)}>
         <span class="mark" aria-hidden="true">${done[id] ? icon('check') : at + 1}</span><span>${title}</span>
-        ${done[id] ? badge('good', 'Done') : isRequired ? badge('warn', 'Required') : ''}</button></h2>
+        ${done[id] ? badge('good', 'Done') : isRequired ? badge('', 'Required') : ''}</button></h2>
       ${at === open ? html`<div>${content[id]()}${at < STEPS.length - 1 ? html`<div class="row next">${next}</div>` : ''}</div>` : ''}</li>`;
   }
 
@@ -90,6 +90,6 @@ export default function start(page) {
     shown(state, () =>
       STEPS.every(({ id }) => done[id]) ? note('good', 'You are all set. ', link('Go to the Overview', '#/')) : '',
     ),
-    open === undefined ? '' : html`<ol class="steps">${STEPS.map(item)}</ol>`,
+    open === undefined ? '' : [html`<ol class="steps">${STEPS.map(item)}</ol>`, others()],
   ];
 }

@@ -17,6 +17,23 @@ export const STEPS = [
 /** Whether the tenant has said how it calls. @param {Api.CallDefaults[]} defaults */
 export const hasTechnology = (defaults) => defaults.some((it) => !it.campaign && it.technology);
 
+const hasFederal = (/** @type {Api.ListCoverage[]} */ lists) =>
+  lists.some((it) => it.type === 'federal' && it.state !== 'missing');
+
+/** @param {AbortSignal} signal */
+async function hasDialer(signal) {
+  const { keys = [] } = may('keys:admin') ? await call('GET /api/v1/dnc/keys', { signal }) : {};
+  return keys.some((it) => it.role === 'telephony' && it.state === 'live' && it.name.startsWith('dialer'));
+}
+
+/** A cluster that keeps no history knows of no scrub. @param {AbortSignal} signal */
+async function hasScrubbed(signal) {
+  if (session.hasScrubbed) return true;
+  const query = { kind: 'scrub', limit: 1 };
+  const page = await call('GET /api/v1/dnc/history', { query, signal }).catch(() => undefined);
+  return Boolean(page?.records.length);
+}
+
 /** @typedef {{ state: string, registry?: string }} MissingStateList */
 
 /** The states whose list is not added, or not loaded. @param {AbortSignal} signal @returns {Promise<MissingStateList[]>} */
@@ -34,23 +51,30 @@ export async function missingStateLists(signal) {
 
 /** @param {AbortSignal} signal @returns {Promise<Record<string, boolean>>} */
 export async function progress(signal) {
-  const [{ lists }, activity, { exemptions, cursor }, { defaults }, keys, states] = await Promise.all([
+  const [{ lists }, activity, { exemptions, cursor }, { defaults }, dialer, states, scrub] = await Promise.all([
     call('GET /api/v1/dnc/coverage', { signal }),
     call('GET /api/v1/dnc/activity', { signal }),
     call('GET /api/v1/dnc/exemptions', { query: { limit: 1 }, signal }),
     call('GET /api/v1/dnc/policies', { signal }),
-    may('keys:admin') ? call('GET /api/v1/dnc/keys', { signal }).then((it) => it.keys) : [],
+    hasDialer(signal),
     missingStateLists(signal),
+    hasScrubbed(signal),
   ]);
-  const federal = lists.some((it) => it.type === 'federal' && it.state !== 'missing');
+  const federal = hasFederal(lists);
   return {
     federal,
     states: federal && !states.length,
     optOuts: activity.active_opt_outs > 0,
     customers: exemptions.length > 0 || Boolean(cursor),
     hours: hasTechnology(defaults),
-    dialer: keys.some((it) => it.role === 'telephony' && it.state === 'live' && it.name.startsWith('dialer')),
-    // The cluster does not count scrubs. More checks in an hour than a person types are the nearest sign of one.
-    scrub: session.hasScrubbed || activity.hours.some((it) => it.clear + it.listed + it.unknown >= 100),
+    dialer,
+    scrub,
   };
+}
+
+/** Get started is done with its required steps and a first scrub or dialer key. @param {AbortSignal} signal */
+export async function needsSetup(signal) {
+  if (!hasTechnology((await call('GET /api/v1/dnc/policies', { signal })).defaults)) return true;
+  if (!hasFederal((await call('GET /api/v1/dnc/coverage', { signal })).lists)) return true;
+  return !(await hasScrubbed(signal)) && !(await hasDialer(signal));
 }

@@ -1,4 +1,4 @@
-// The step for the states that keep their own DNC list.
+// The states whose own DNC list is missing, and where to buy it.
 
 import { call } from '../../api.js';
 import { changes } from '../../changes.js';
@@ -6,10 +6,11 @@ import { placeName } from '../../places.js';
 import { may } from '../../session.js';
 import { button, hint, html, link, shown, table } from '../../ui.js';
 import { sellerOf } from '../lists/states.js';
+import { aboutScrub, stateEffect } from './last-scrub.js';
 import { missingStateLists } from './progress.js';
 
-/** @param {Page} page */
-export default function stateLists(page) {
+/** @param {Page} page @param {Shown<import('./last-scrub.js').Receipt | null>} scrub */
+export default function stateLists(page, scrub) {
   const missing = page.load(missingStateLists);
   const change = changes(page, () => missing.refresh());
 
@@ -25,12 +26,12 @@ export default function stateLists(page) {
 
   /** @param {import('./progress.js').MissingStateList} it */
   function action({ state, registry }) {
-    if (!may('cluster-wide')) return hint('Ask the person who runs dnc to load it.');
+    if (!may('dnc:write', 'cluster-wide')) return hint('Ask the person who runs dnc to load it.');
     if (registry) return link('Upload the list', '#/lists', { handover: registry, style: 'button' });
     return button('Add the list', () => add(state), `for ${placeName(state)}`);
   }
 
-  const view = () => [
+  const view = (receipt = scrub.value) => [
     html`<p>Some states keep their own DNC list, which you need in addition to the national one.</p>`,
     change.view(),
     shown(missing, (rows) =>
@@ -40,13 +41,25 @@ export default function stateLists(page) {
         {
           State: (it) => html`<b>${placeName(it.state)}</b>`,
           'Where to buy it': (it) => sellerOf(it.state),
+          ...(receipt && { 'In your last scrub': (it) => stateEffect(it, receipt) }),
           Actions: action,
         },
         html`<p>No state list is missing for the area codes of your National DNC list.</p>`,
       ),
     ),
     missing.value?.length
-      ? hint(["If a state's list does not apply to your calls, ", link('waive it', '#/hours'), '.'])
+      ? [
+          receipt
+            ? aboutScrub(receipt)
+            : hint(
+                scrub.error
+                  ? 'Your last scrub could not be read.'
+                  : receipt === null &&
+                      may('dnc:write') &&
+                      'Scrub a lead file to see how many of its rows each list would unblock.',
+              ),
+          hint(["If a state's list does not apply to your calls, ", link('waive it', '#/hours'), '.']),
+        ]
       : '',
   ];
   return { view, refresh: () => missing.refresh() };

@@ -10,6 +10,7 @@ const EVENTS = {
   'dnc.number.suppressed': 'Opt-out added',
   'dnc.number.released': 'Opt-out removed',
   'dnc.review.needed': 'Reply needs review',
+  'dnc.leads.blocked': 'Leads newly blocked',
   'dnc.webhook.test': 'Test',
 };
 const eventOf = (/** @type {{ type: string }} */ { type }) =>
@@ -48,7 +49,7 @@ export default function deliveries(page, change) {
   const view = ({ attempts, parked }) => [
     parked.length
       ? note(
-          'warn',
+          'bad',
           `The other system rejects ${some(parked.length, 'event')}. They are retried until it accepts them.`,
           may('dnc:write') ? row(button('Skip them', skip)) : '',
         )
