@@ -4,7 +4,7 @@ use dnc_clock::{DAY_MS, HOUR_MS, format_rfc3339, now_ms, utc_date};
 use dnc_compliance::{Calendar, ComplianceService};
 use dnc_core::base::ids::TenantId;
 use dnc_events::Reviews;
-use dnc_history::History;
+use dnc_history::{History, RECHECK_SOURCE};
 use dnc_operate::{ActivitySource, MAX_COUNT, TenantActivity, VIOLATION_DAYS};
 use dnc_proto::v1;
 use dnc_stats::Reports;
@@ -18,6 +18,10 @@ pub struct RecentActivity {
 }
 
 impl ActivitySource for RecentActivity {
+    fn lead_lists(&self, tenant: TenantId) -> BoxFuture<'_, Option<v1::LeadLists>> {
+        Box::pin(async move { dnc_scrub_service::stored_lead_lists(&self.history, tenant).await.ok() })
+    }
+
     fn activity(&self, tenant: TenantId) -> BoxFuture<'_, TenantActivity> {
         Box::pin(async move {
             // Times in this format sort as text, and the counts of opt-outs are by the hour.
@@ -46,7 +50,9 @@ impl RecentActivity {
     async fn scrubs(&self, tenant: TenantId, since: &str) -> Option<u64> {
         let request = v1::ListImportRecordsRequest { kind: "scrub".into(), limit: MAX_COUNT, cursor: String::new() };
         let records = self.history.list(tenant, &request).await.ok()?.records;
-        Some(records.iter().filter(|record| record.started_at.as_str() >= since).count() as u64)
+        let is_counted =
+            |record: &&v1::ImportRecord| record.started_at.as_str() >= since && record.source != RECHECK_SOURCE;
+        Some(records.iter().filter(is_counted).count() as u64)
     }
 
     /// The violations that no one has reviewed, and the calls that could not be evaluated.

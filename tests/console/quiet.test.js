@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { answer, drop, fill, launch, press, sees, visit, ZONE } from './support/browser.js';
+import { answer, downloaded, drop, fill, launch, press, sees, visit, ZONE } from './support/browser.js';
 import { day } from './support/cluster.js';
 import { PASSWORD, Server } from './support/server.js';
 
@@ -21,6 +21,8 @@ const csv = (header, rows) => [header, ...rows].map((cells) => `${cells.join()}\
 const CUSTOMERS = [...numbers(201, 20, 1000), ...numbers(214, 20, 1000)];
 const CONSENTS = numbers(201, 20, 2000);
 const STRANGERS = numbers(201, 30, 3000);
+/** The Texas list has this number from the second day on. */
+const JOINER = numbers(214, 102, 5000).at(-1);
 
 /** What an office has after its first day, and each later one. The CRM exports whole tables. */
 function filesOf(index, texasAreas) {
@@ -61,7 +63,7 @@ function filesOf(index, texasAreas) {
     answers: csv(['Phone Number', 'Date of Consent', 'Disconnected'], answers),
     leads: csv(
       ['Phone', 'State'],
-      [...CUSTOMERS, ...CONSENTS, ...STRANGERS].map((it) => [it, stateOf(it)]),
+      [...CUSTOMERS, ...CONSENTS, ...STRANGERS, JOINER].map((it) => [it, stateOf(it)]),
     ),
   };
 }
@@ -128,11 +130,24 @@ test('ordinary files draw neither amber nor red, and the wrong file does', async
       }
       await open(tab, '#/scrub');
       await quietly('leads.csv', files.leads, 'Scrub', /^Download/, index > 0);
+      if (index === 0) {
+        await press(tab, 'Mark as in use');
+        await sees(tab, 'This list is in use.');
+      }
       await open(tab, '#/calls');
       await imports(`calls-${index}.csv`, files.calls);
       await open(tab, '#/exemptions/reassigned');
       await tab.getByLabel('Day of the query').fill(files.today);
       await imports('answers.csv', files.answers);
+
+      // Each call log has a request. On the second day, a lead also joins the Texas list.
+      await tab.evaluate(() => (location.hash = '#/scrub/in-use'));
+      const blocked = (await downloaded(tab, 'Download')).trim().split('\r\n');
+      const expected = [CONSENTS[index], ...(index === 1 ? [JOINER] : [])];
+      assert.deepEqual(blocked, expected.sort());
+      await tab.getByRole('button', { name: 'My dialer has this file' }).click();
+      await sees(tab, 'No newly blocked numbers');
+      assert.deepEqual(await colored(tab), [], 'the lead lists in use');
     }
 
     // A missing date or time zone is a field with a proposal.

@@ -178,7 +178,7 @@ class Office:
         """Gives the hosted dialer a new list, as each week and after a restore."""
         for old in self.server.api("GET", "/dnc/leads/lists")["lists"]:
             self.run("leads", "end", old["id"])
-        self._leads_in_use = self.scrub(self.population.sample(300), "--in-use")
+        self._leads_in_use = self.scrub(self.population.newest(300), "--in-use")
         self._dialer_dnc_list.clear()
 
     def update_dialer(self) -> None:

@@ -91,6 +91,9 @@ class Population:
     def sample(self, count: int) -> list[Person]:
         return self._random.sample(self._leads, count)
 
+    def newest(self, count: int) -> list[Person]:
+        return self._leads[-count:]
+
     def register_strangers(self) -> None:
         """No list is the same as on the day before."""
         for area_code, numbers in self._strangers.items():

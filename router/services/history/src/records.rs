@@ -23,6 +23,8 @@ use crate::messages::{check_result, parse_details, parse_id, parse_kind, record_
 const GENERATION_MASK: u128 = 0xff;
 /// The `source` in the record of a scrub on a router that stores results.
 pub const STORED_SCRUB_SOURCE: &str = "upload with result storage";
+/// The `source` in the record of a scrub that checks a lead list in use again.
+pub const RECHECK_SOURCE: &str = "recheck";
 const DEFAULT_PAGE_SIZE: u32 = 100;
 
 /// The ID from which a bulk request's entry IDs are derived. It is the request ID, unless the upload was undone before:
@@ -36,7 +38,7 @@ pub fn entry_namespace(request_id: RequestId, import: Option<RequestId>) -> Requ
 fn repeated_opt_outs(job: &Job) -> Option<Diagnostic> {
     let date = dnc_clock::utc_date(job.finished_ms.filter(|_| job.kind == JobKind::OptOuts)?).to_string();
     // Reference: The same opt-out file was already imported; check its export if it should have new opt-outs.
-    Some(reason!("opt_outs_imported_before", date).message(format!(
+    Some(reason!("opt_outs_imported_before", date).warning(format!(
         "this file was already imported on {date}, and adds nothing twice; if it should have new opt-outs, check its export"
     )))
 }
@@ -55,7 +57,7 @@ impl History {
     ) -> Result<v1::StartImportRecordResponse, Error> {
         let unrecorded = |cause: &str| {
             let message = format!("this job gets no record and cannot be undone, because {cause}");
-            (String::new(), vec![reason!("import_not_recorded").message(message)])
+            (String::new(), vec![reason!("import_not_recorded").warning(message)])
         };
         let warning = match self.repeated_call_log(tenant, &request).await? {
             Some(error) if error.code == "call_log_times_differ" => {
@@ -83,7 +85,7 @@ impl History {
         Ok(jobs.iter().find(|job| job.undo.is_none() && job.details.sha256 == sha256).map(|job| {
             let (id, date) = (job.id.to_string(), dnc_clock::utc_date(job.started_ms).to_string());
             // Reference: The same answers were already imported; undo this import if it gave old answers a new date.
-            reason!("answers_imported_before", id, date).message(format!(
+            reason!("answers_imported_before", id, date).warning(format!(
                 "the same file was imported on {date}, as import {id}; \
                  if you gave old answers a new date, undo this import"
             ))
@@ -118,7 +120,7 @@ impl History {
             match shift_s(&job).is_some() {
                 // Reference: The first call differs by whole hours from that of an earlier import; undo that import if
                 // it was the same log in another time zone.
-                true if !is_same(&job) => reason!("call_log_may_be_shifted", id, date).message(format!(
+                true if !is_same(&job) => reason!("call_log_may_be_shifted", id, date).warning(format!(
                     "this file's first call differs by whole hours from that of import {id} on {date}; if that was the same log in another time zone, its calls count twice until you undo it"
                 )),
                 // Reference: The call log was already imported with another time zone or format, so nothing was
@@ -128,7 +130,7 @@ impl History {
                 )),
                 // Reference: The same call log was already imported, and no call counts twice.
                 false => reason!("call_log_imported_before", id, date)
-                    .message(format!("this file was already {verb} on {date}, as import {id}; no call counts twice")),
+                    .info(format!("this file was already {verb} on {date}, as import {id}; no call counts twice")),
             }
         }))
     }
@@ -179,7 +181,7 @@ impl History {
     pub async fn get(&self, tenant: TenantId, import_id: &str) -> Result<Job, Error> {
         let id = parse_id("import_id", import_id)?;
         self.require_ready().await?;
-        self.read(tenant, id).await?.filter(|job| job.kind != JobKind::Untracked).ok_or(Error::UnknownImport)
+        self.read(tenant, id).await?.filter(|job| JobKind::PUBLIC.contains(&job.kind)).ok_or(Error::UnknownImport)
     }
 
     /// The record of the scrub whose checks have this ID. Those of release 0.4 and earlier cannot be found.
@@ -210,9 +212,10 @@ impl History {
         Ok(v1::ListImportRecordsResponse { records, cursor: cursor.unwrap_or_default() })
     }
 
-    /// Whether one of the tenant's latest scrubs ran on a router that stores results.
-    pub async fn may_have_stored_results(&self, tenant: TenantId) -> Result<bool, Error> {
-        Ok(self.latest(tenant, JobKind::Scrub).await?.iter().any(|job| job.details.source == STORED_SCRUB_SOURCE))
+    /// Whether one of the tenant's latest scrubs ran on a router that stores results or lead lists.
+    pub async fn may_have_stored_numbers(&self, tenant: TenantId) -> Result<bool, Error> {
+        let is_stored = |job: &Job| [STORED_SCRUB_SOURCE, RECHECK_SOURCE].contains(&&*job.details.source);
+        Ok(self.latest(tenant, JobKind::Scrub).await?.iter().any(is_stored))
     }
 
     /// The call log that was withdrawn last, among the latest ones.

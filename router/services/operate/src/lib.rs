@@ -25,6 +25,7 @@ mod findings;
 mod fixture;
 mod forecast;
 mod health;
+mod lead_lists;
 mod node_health;
 mod overview;
 mod progress;

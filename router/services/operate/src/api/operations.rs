@@ -77,6 +77,7 @@ impl OperateApi {
             tokio::join!(audit, gaps, backup, self.webhooks.list_all(principal.tenant), alerts, storage);
         let catalog = &cluster.snapshot().catalog;
         let due_exemptions = &self.due_counts.get(catalog, principal.tenant).await;
+        let lead_lists = &crate::lead_lists::read(&*self.activity, catalog, principal.tenant).await;
         let server = self.server.as_ref();
         let is_key_rejected = match server.filter(|_| is_cluster_wide && backup.log_problem.is_some()) {
             Some(dir) => dir.is_key_rejected().await,
@@ -91,6 +92,7 @@ impl OperateApi {
             backup: &backup,
             webhooks: &webhooks,
             due_exemptions,
+            lead_lists,
             catalog_bytes: if is_cluster_wide { self.catalog_size.bytes(catalog).await } else { 0 },
             setup: findings::Setup {
                 storage,

@@ -4,6 +4,7 @@
 mod backups;
 mod causes;
 mod disks;
+mod lead_lists;
 mod lists;
 mod operations;
 mod platform;
@@ -47,6 +48,8 @@ pub struct FindingInputs<'a> {
     pub webhooks: &'a [(TenantId, v1::Webhook)],
     /// For each tenant that imports answers about reassigned numbers, its exemptions without a current one.
     pub due_exemptions: &'a [(TenantId, Option<crate::DueCount>)],
+    /// The lead lists of each tenant that has used any, if they could be read.
+    pub lead_lists: &'a [(TenantId, Option<v1::LeadLists>)],
     /// The size of the encoded catalog.
     pub catalog_bytes: usize,
     pub setup: Setup,
@@ -91,6 +94,7 @@ pub fn list(inputs: &FindingInputs<'_>, principal: &Principal) -> v1::Findings {
     findings.extend(policies::lost_attempts(inputs, principal.tenant));
     findings.extend(policies::unconfirmed_clock(inputs, principal.tenant));
     findings.extend(policies::due_exemptions(inputs));
+    findings.extend(lead_lists::all(inputs));
     findings.extend(if principal.tenant.is_none() { platform::all(inputs) } else { Vec::new() });
     let is_closed = |id| inputs.catalog.tenants.get(&id).is_some_and(|tenant| tenant.options.is_closed);
     findings.retain(|finding| !finding.tenant.is_some_and(is_closed));

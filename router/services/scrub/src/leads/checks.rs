@@ -39,16 +39,17 @@ struct ListVerdicts {
 pub struct ListFailure {
     pub list: RequestId,
     pub error: Error,
-    is_lost: bool,
+    /// The name of its file of numbers, if that does not exist.
+    pub lost_file: Option<String>,
 }
 
 impl ListFailure {
     fn new(list: &ListEntry, error: impl Into<Error>) -> Self {
-        Self { list: list.id, error: error.into(), is_lost: false }
+        Self { list: list.id, error: error.into(), lost_file: None }
     }
 
     pub fn fault(&self) -> Fault {
-        if self.is_lost { Fault::Lost } else { Fault::failed(&self.error.0.to_string()) }
+        if self.lost_file.is_some() { Fault::Lost } else { Fault::failed(&self.error.0.to_string()) }
     }
 }
 
@@ -197,7 +198,10 @@ impl Turn<'_> {
         let numbers = self.read_numbers(list).await.map_err(|error| ListFailure::new(list, error))?;
         Ok((
             ticket,
-            numbers.ok_or_else(|| ListFailure { is_lost: true, ..ListFailure::new(list, LeadListError::Lost) })?,
+            numbers.ok_or_else(|| ListFailure {
+                lost_file: Some(list.numbers_file.clone()),
+                ..ListFailure::new(list, LeadListError::Lost)
+            })?,
         ))
     }
 

@@ -1,5 +1,6 @@
 //! The periodic task that rechecks and refreshes lead lists. Every router runs it, and claims a recheck in the index.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,23 +11,32 @@ use dnc_core::catalog::tenant::Tenant;
 use dnc_pipeline::Pipeline;
 use dnc_retry::Periodic;
 use futures::{StreamExt, stream};
+use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use super::checks::inputs_hash;
+use super::index::Fault;
 use super::transaction::read_index;
 use super::{LeadLists, MAX_TURNS};
 
-const RECHECK_INTERVAL: Duration = Duration::from_secs(15);
+const ROUND_INTERVAL: Duration = Duration::from_secs(15);
 /// How long an opt-out can take to reach the event and the findings. A download never waits for this.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(300);
 
 impl LeadLists {
     pub async fn run(self, context: Context) {
-        let (lists, pipeline) = (&self, &context.pipeline);
-        let rechecks = Periodic::every(RECHECK_INTERVAL)
-            .run(|| for_each_tenant(&context, |tenant| lists.recheck_due(pipeline, tenant)));
-        let refreshes = Periodic::every(REFRESH_INTERVAL)
-            .run(|| for_each_tenant(&context, |tenant| lists.refresh_all(pipeline, tenant)));
-        context.stop.run_until_cancelled(futures::future::join(rechecks, refreshes)).await;
+        let (lists, pipeline, refreshed) = (&self, &context.pipeline, &Mutex::new(BTreeMap::new()));
+        // A tenant's first refresh is immediate, so that a restore without the files does not look healthy.
+        let work = |tenant| async move {
+            lists.recheck_due(pipeline, tenant).await?;
+            if refreshed.lock().get(&tenant).is_none_or(|at: &Instant| at.elapsed() >= REFRESH_INTERVAL) {
+                let result = lists.refresh_all(pipeline, tenant).await;
+                refreshed.lock().insert(tenant, Instant::now());
+                result?;
+            }
+            Ok(())
+        };
+        context.stop.run_until_cancelled(Periodic::every(ROUND_INTERVAL).run(|| for_each_tenant(&context, work))).await;
     }
 
     async fn recheck_due(&self, pipeline: &Pipeline, tenant: TenantId) -> Result<()> {
@@ -55,9 +65,12 @@ impl LeadLists {
         let failures = turn.refresh(pipeline, None).await?;
         if !failures.is_empty() {
             turn.change(|transaction| {
-                let is_failed = |id| failures.iter().any(|failure| failure.list == id);
-                for list in transaction.index.lists.iter_mut().filter(|list| is_failed(list.id)) {
+                for failure in &failures {
+                    let Ok(list) = transaction.index.list_mut(failure.list) else { continue };
                     list.attempt_ms.get_or_insert_with(now_ms);
+                    if failure.lost_file.as_ref() == Some(&list.numbers_file) {
+                        list.fault = Some(Fault::Lost);
+                    }
                 }
                 Ok(())
             })

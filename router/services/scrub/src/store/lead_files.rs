@@ -6,7 +6,7 @@
 use dnc_core::base::ids::TenantId;
 use dnc_keyring::seal::Decryptor;
 
-use super::{ResultStore, StoreError, run_blocking};
+use super::{Content, ResultStore, StoreError, run_blocking};
 
 impl ResultStore {
     /// Returns the new file's name.
@@ -19,7 +19,7 @@ impl ResultStore {
         let name = format!("{version}.{:016x}", rand::random::<u64>());
         let path = format!("leads/{tenant}/{name}");
         self.require_unversioned(&path).await?;
-        self.storage.write(&path, self.encrypt(&path, bytes).await?).await?;
+        self.storage.write(&path, self.encrypt(&path, Content::Bytes(bytes)).await?).await?;
         Ok(name)
     }
 

@@ -57,6 +57,29 @@ struct StoredResult {
     bytes: u64,
 }
 
+/// What to encrypt. A file is read in chunks, so that only its ciphertext is in memory.
+enum Content {
+    /// With its length.
+    File(File, u64),
+    Bytes(Vec<u8>),
+}
+
+impl Content {
+    fn len(&self) -> u64 {
+        match self {
+            Self::File(_, length) => *length,
+            Self::Bytes(bytes) => bytes.len() as u64,
+        }
+    }
+
+    fn read_at(&self, chunk: &mut [u8], offset: u64) -> io::Result<()> {
+        match self {
+            Self::File(file, _) => file.read_exact_at(chunk, offset),
+            Self::Bytes(bytes) => io::Read::read_exact(&mut &bytes[offset as usize..], chunk),
+        }
+    }
+}
+
 impl ResultStore {
     /// Returns `None` if no location is set, and fails if a location has no key.
     pub fn open(options: &ScrubResultOptions, remote: &SyncOptions) -> Result<Option<Self>, InvalidField> {
@@ -99,11 +122,7 @@ impl ResultStore {
         if length > MAX_RESULT_BYTES {
             return Err(StoreError::NotKept("their zip is larger than 128 MiB"));
         }
-        let read = move || {
-            let mut bytes = vec![0; length as usize];
-            zip.read_exact_at(&mut bytes, 0).map(|()| bytes)
-        };
-        self.put_bytes(tenant, id, generation, run_blocking(read).await??).await
+        self.put_content(tenant, id, generation, Content::File(zip, length)).await
     }
 
     pub(crate) async fn put_clean_numbers(
@@ -113,7 +132,8 @@ impl ResultStore {
         generation: &str,
         numbers: CleanNumbers,
     ) -> Result<(), StoreError> {
-        self.put_bytes(tenant, &format!("{id}{NUMBERS_SUFFIX}"), generation, encode_numbers(numbers).await?).await
+        let content = Content::Bytes(encode_numbers(numbers).await?);
+        self.put_content(tenant, &format!("{id}{NUMBERS_SUFFIX}"), generation, content).await
     }
 
     pub(crate) async fn clean_numbers(&self, tenant: TenantId, id: &str) -> Result<CleanNumbers, StoreError> {
@@ -121,16 +141,22 @@ impl ResultStore {
         decode_numbers(chunks.try_concat().await?).await
     }
 
-    async fn put_bytes(&self, tenant: TenantId, id: &str, generation: &str, bytes: Vec<u8>) -> Result<(), StoreError> {
+    async fn put_content(
+        &self,
+        tenant: TenantId,
+        id: &str,
+        generation: &str,
+        content: Content,
+    ) -> Result<(), StoreError> {
         let stored = self.list(tenant).await?;
         let used: u64 = stored.iter().map(|result| result.bytes).sum();
         let is_full = count_scrubs(&stored) >= MAX_RESULTS_PER_TENANT && !id.ends_with(NUMBERS_SUFFIX);
-        if is_full || used + bytes.len() as u64 > self.max_tenant_bytes {
+        if is_full || used + content.len() > self.max_tenant_bytes {
             return Err(StoreError::NotKept("the tenant's storage for scrub results is full"));
         }
         self.require_unversioned(&format!("generations/{tenant}")).await?;
         let name = format!("results/{tenant}/{id}");
-        let sealed = self.encrypt(&name, bytes).await?;
+        let sealed = self.encrypt(&name, content).await?;
         let path = format!("{name}.{generation}.{}.{}", dnc_clock::now_ms(), sealed.len());
         if self.generation(tenant).await? == generation {
             self.storage.write(&path, sealed).await?;
@@ -142,14 +168,18 @@ impl ResultStore {
         Err(StoreError::NotKept("a number was erased during the scrub"))
     }
 
-    async fn encrypt(&self, name: &str, bytes: Vec<u8>) -> Result<Vec<u8>, StoreError> {
+    async fn encrypt(&self, name: &str, content: Content) -> Result<Vec<u8>, StoreError> {
         let (mut encryptor, mut sealed) = Encryptor::start(&self.keys, name).ok_or(StoreError::Key)?;
-        run_blocking(move || {
-            bytes.chunks(CHUNK_BYTES as usize).for_each(|chunk| sealed.extend(encryptor.encrypt(chunk)));
+        let encrypt = move || {
+            for offset in (0..content.len()).step_by(CHUNK_BYTES as usize) {
+                let mut chunk = vec![0; CHUNK_BYTES.min(content.len() - offset) as usize];
+                content.read_at(&mut chunk, offset)?;
+                sealed.extend(encryptor.encrypt(&chunk));
+            }
             sealed.extend(encryptor.finish());
-            sealed
-        })
-        .await
+            Ok(sealed)
+        };
+        run_blocking(encrypt).await?
     }
 
     async fn require_unversioned(&self, path: &str) -> Result<(), StoreError> {
