@@ -107,7 +107,7 @@ test(
 
     const buffer = Buffer.from('\ufeffLandline\tSMS\tWhen\n2015550135\t(201) 555-0136\t3/25/2020\n', 'utf16le');
     await tab.locator('.drop input').setInputFiles({ name: 'opt-outs.txt', mimeType: 'text/plain', buffer });
-    await sees(tab, 'choose “Date of the request” in the menu above it');
+    await sees(tab, 'Use “When” as the date of the request');
     await choose(tab, 'Column “When”', 'requested_at');
     await sees(tab, 'This adds 2 opt-outs.');
     assert.equal(await cluster.verdict('2015550136'), 'CLEAR');
@@ -147,15 +147,17 @@ test(
 
 test('a scrub says when calls may need consent that it did not filter for', '#/scrub', async (tab) => {
   await drop(tab, 'leads.csv', 'Phone\n2015550187\n');
+  await tab.getByText('Campaign and output options').click();
   for (const [technology, warnings] of [
     ['', 0],
     ['autodialer', 1],
   ]) {
     await choose(tab, 'How you call', technology);
     await press(tab, 'Scrub');
-    await sees(tab, 'The scrub is complete');
+    await downloaded(tab, 'Download clean.csv');
     assert.equal(await tab.getByText('not filtered for consent').count(), warnings);
     assert.equal(await tab.getByRole('link', { name: 'Change the consent setting' }).count(), warnings);
+    await press(tab, 'Change the options');
   }
 });
 
@@ -235,7 +237,7 @@ test(
     const now = new Date().toISOString().slice(0, -1);
     await tab.getByLabel('Add no opt-outs').check();
     await drop(tab, 'cdr.csv', `to,time,notes\n2015550160,${now},upset\n2015550161,${now},DNC Plumbing\nanonymous,,\n`);
-    await sees(tab, 'Choose it in “Time zone”');
+    await sees(tab, 'The times in this file have no time zone');
     await choose(tab, 'Time zone', 'UTC');
     await sees(tab, '2 calls to import, 1 invalid row');
     await press(tab, 'Import');

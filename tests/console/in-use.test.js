@@ -3,7 +3,20 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { answer, downloaded, drop, fill, go, launch, openTab, press, rowOf, sees, visit } from './support/browser.js';
+import {
+  answer,
+  choose,
+  downloaded,
+  drop,
+  fill,
+  go,
+  launch,
+  openTab,
+  press,
+  rowOf,
+  sees,
+  visit,
+} from './support/browser.js';
 import { day } from './support/cluster.js';
 import { PASSWORD, Server } from './support/server.js';
 
@@ -48,9 +61,10 @@ test('a manager marks a scrub as in use, and gives the dialer its newly blocked 
     assert.deepEqual(await tab.locator('main :is(.warn, .bad)').allInnerTexts(), []);
 
     await go(tab, 'History');
-    await rowOf(tab, 'Imports and scrubs', 'Check of a list in use').waitFor();
-    await tab.getByRole('button', { name: 'Details of leads.csv' }).last().click();
+    await press(tab, 'Details of leads.csv');
     assert.match(await downloaded(tab, 'Download the results'), /^PK.*receipt\.json/s);
+    await choose(tab, 'Show', 'scrub');
+    await rowOf(tab, 'Imports and scrubs', 'Check of a list in use', 'Numbers: 3').waitFor();
 
     await go(tab, 'Scrub leads');
     await openTab(tab, 'In use');

@@ -189,6 +189,7 @@ test('ordinary files draw neither amber nor red, and the wrong file does', async
     await open(tab, '#/opt-outs/import');
     await drop(tab, 'leads.csv', filesOf(0, []).leads);
     await sees(tab.locator('.note.warn'), /ends \d\d exemptions/);
+    await sees(tab.locator('.note.warn'), 'This is a lead file: it was scrubbed on');
     await press(tab, 'Import');
     await sees(tab.getByRole('dialog'), 'Continue only if they all asked not to be called');
     await answer(tab, 'Cancel');

@@ -57,7 +57,7 @@ test('a lead file is previewed, split into clean and blocked rows, and downloade
   assert.equal(await headline(tab), '1 clean row of 3');
   for (const result of ['Clean', 'On the National DNC list', 'Asked not to be called'])
     await rowOf(tab, 'Rows by result', result, '33.3%').waitFor();
-  await sees(tab, /the National DNC list of [\d-]+ becomes too old, which affects 1 of the clean rows/);
+  await sees(tab, /the National DNC list of \w+ \d+, \d+ becomes too old, which affects 1 of the clean rows/);
   await sees(tab, /Valid until \w+ \d+, \d{4}/);
   await sees(tab, 'Later opt-outs');
   assert.equal(await downloaded(tab, 'Download clean.csv'), HEADER + CLEAR);

@@ -3,9 +3,10 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use dnc_client::Client;
 use dnc_proto::v1::{DownloadLeadsRequest, LeadList, LeadLists};
+use dnc_scrub::ScrubResults;
 use serde_json::json;
 
 use crate::args::ClientArgs;
@@ -128,6 +129,8 @@ fn print_lists(lists: &LeadLists) -> Result<()> {
 }
 
 async fn download(DownloadArgs { file, list, e164, client_args }: DownloadArgs, unknown: bool) -> Result<()> {
+    let is_result = ScrubResults::FILE_NAMES.iter().any(|name| file.ends_with(name) && !name.starts_with("blocked"));
+    ensure!(!is_result, "a dialer could take {} for the result of a scrub; choose another name", file.display());
     let send = async |client: &Client| client.download_leads(DownloadLeadsRequest { unknown, list, e164 }).await;
     let mut messages = call(&client_args, "failed to download the numbers", send).await?;
     let (mut out, mut first) = (AtomicOutput::create(Some(file))?, None);

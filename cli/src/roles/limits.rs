@@ -52,6 +52,7 @@ fn endpoint_row(endpoint: &Endpoint) -> Option<&'static str> {
             "openapi.json" | "docs" | "ServerReflectionInfo" | "Watch" => "public descriptions",
             _ => return None,
         },
+        _ if name.starts_with("leads/") || endpoint.path.contains("LeadListService") => "lead lists",
         (Weight::Subscription, ..) => "subscriptions",
         (Weight::Check | Weight::Lookup, _, false) => "checks",
         (Weight::Light, _, false) => "ordinary requests",

@@ -32,7 +32,7 @@ pub struct CleanNumbers {
 pub(crate) struct CleanCollector(CleanNumbers);
 
 impl CleanCollector {
-    /// Adds the callable numbers of a clean row whose address is in `states`.
+    /// Adds the callable numbers of a row whose address is in `states`.
     pub fn add_row(&mut self, phones: &[PhoneResult<'_>], states: StateSet) {
         if self.is_over_limit() {
             return;

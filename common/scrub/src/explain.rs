@@ -81,7 +81,7 @@ impl BlockCause {
         if let Some((code, state, name)) = find("state_relationship_not_recognized") {
             cause(code, state, format!("On a DNC list, and {name} does not accept the business relationship"))
         } else if let Some((code, state, name)) = find("state_list_not_checked") {
-            cause(code, state, format!("The {name} DNC list is not loaded"))
+            cause(code, state, format!("Can't verify: the {name} DNC list is not loaded"))
         } else {
             Self::new(reason, "Against a state rule")
         }

@@ -53,7 +53,7 @@ pub fn render(receipt: &Receipt) -> String {
         .iter()
         .map(|warning| (format!("In {} of the clean rows", warning.rows), warning.finding.to_string()));
     page.add_section("Warnings", warnings);
-    let blocked = receipt.blocked_rows.iter().map(|blocked| (&blocked.cause.label, blocked.rows.to_string()));
+    let blocked = receipt.blocked_by_label().into_iter().map(|(label, rows)| (label, rows.to_string()));
     page.add_section("Blocked rows", blocked);
     let uncovered = receipt.uncovered_area_codes.iter().map(|(area, count)| (area, count.to_string()));
     page.add_section("Numbers in area codes without a list or subscription", uncovered);

@@ -177,6 +177,15 @@ pub struct Tally {
     notes: BTreeSet<Diagnostic>,
 }
 
+impl Receipt {
+    /// The labels of [`Self::blocked_rows`] with their rows. A missing list can cause two entries with one label.
+    pub fn blocked_by_label(&self) -> Vec<(&str, u64)> {
+        let labels = dnc_diagnostic::distinct(self.blocked_rows.iter().map(|blocked| blocked.cause.label.as_str()));
+        let rows = |label| self.blocked_rows.iter().filter(|it| it.cause.label == label).map(|it| it.rows).sum();
+        labels.into_iter().map(|label| (label, rows(label))).collect()
+    }
+}
+
 impl FileDigest {
     pub(crate) fn compute(name: &str, mut file: impl Read) -> io::Result<Self> {
         // On a CPU without SHA instructions, this is a large share of a scrub, and `ring` is faster than `sha2`.

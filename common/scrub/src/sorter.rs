@@ -167,7 +167,8 @@ impl<'a> Sorter<'a> {
             .or(unchecked.as_ref())
             .expect("a row has either a result or an unchecked outcome");
         self.tally.add_row(decision, outcome, results);
-        if let Some(clean) = self.clean.as_mut().filter(|_| decision != RowDecision::Blocked) {
+        // An annotated row shows each of its CLEAR columns as callable.
+        if let Some(clean) = self.clean.as_mut().filter(|_| is_annotated || decision != RowDecision::Blocked) {
             clean.add_row(results, row.states);
         }
 

@@ -169,7 +169,7 @@ fn the_clean_numbers_are_those_of_the_clean_file_with_their_other_states() {
     let in_texas = v1::StateNumbers { state: "US-TX".into(), numbers: vec![12_015_550_104] };
     assert_eq!(clean(ScrubMode::Split).addresses, [in_texas]);
     assert_eq!(clean(ScrubMode::Split).numbers, [12_015_550_104]);
-    assert_eq!(clean(ScrubMode::Annotate).numbers, [12_015_550_104]);
+    assert_eq!(clean(ScrubMode::Annotate).numbers, [12_015_550_100, 12_015_550_104]);
     assert_eq!(clean(ScrubMode::BlankBlocked).numbers, [12_015_550_100, 12_015_550_104]);
 }
 

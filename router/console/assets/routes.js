@@ -29,7 +29,7 @@ const groups = () => ({
       view('scrub/paste', ['dnc:check', 'dnc:read'], () => import('./pages/check/many.js'), 'Pasted numbers')),
   ],
   'Who we may call': [
-    entry('DNC lists', 'layers', 'The National DNC Registry, state lists and other lists that numbers are checked against.',
+    entry('DNC lists', 'layers', 'The National DNC list, state lists and other lists that numbers are checked against.',
       view('lists', ['dnc:read'], () => import('./pages/lists/index.js'), 'Lists'),
       view('lists/buy', ['dnc:read'], () => import('./pages/start/buy.js'), 'What to buy',
         'The lists that you do not have yet, where to get them, and what each would change.'),

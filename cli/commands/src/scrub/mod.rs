@@ -162,7 +162,7 @@ async fn scrub(scrub: Scrub, input: File, out: &Path, client: &Client, stop: &Ca
     let record_scrub = async |receipt: &Receipt| crate::upload::record(client, receipt.to_record()).await;
     let mut record = None;
     // This comes before the results, so that no dialer gets a list that dnc does not watch.
-    if is_in_use && results.receipt.rows.clean > 0 {
+    if is_in_use && results.clean_numbers.as_ref().is_none_or(|clean| !clean.numbers().is_empty()) {
         let numbers = results.clean_numbers.take();
         let numbers = numbers.context("a lead list in use can have 2,000,000 clean numbers; split the file")?;
         let id = &record.insert(record_scrub(&results.receipt).await).import_id;

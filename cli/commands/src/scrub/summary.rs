@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::Result;
-use dnc_scrub::{BlockedRows, Preview, Receipt};
+use dnc_scrub::{Preview, Receipt};
 
 use crate::args::OutputFormat;
 use crate::output::{self, thousands};
@@ -48,8 +48,8 @@ fn print_receipt_text(receipt: &Receipt, out: &Path) -> Result<()> {
     ];
     output::fields(fields.into_iter().filter_map(|(name, value)| Some((name, value?))))?;
     if !receipt.blocked_rows.is_empty() {
-        let row = |blocked: &BlockedRows| [blocked.cause.label.clone(), thousands(blocked.rows)];
-        output::table(&["BLOCKED ROWS", "COUNT"], receipt.blocked_rows.iter().map(row))?;
+        let row = |(label, rows): (&str, u64)| [label.to_owned(), thousands(rows)];
+        output::table(&["BLOCKED ROWS", "COUNT"], receipt.blocked_by_label().into_iter().map(row))?;
     }
     print_notes(&receipt.diagnostics);
     for warning in &receipt.warnings {

@@ -56,6 +56,7 @@ pub struct RequestContext {
     pub(crate) options: CallOptions,
     pub(crate) call_later: bool,
     pub(crate) with_hours: bool,
+    pub(crate) is_dry_run: bool,
     call_id: String,
     checked_by: String,
 }
@@ -99,7 +100,8 @@ impl Ticket {
         let non_empty = |text: String| (!text.is_empty()).then_some(text);
         let scope = CallScope { tenant, brand: non_empty(brand), campaign: non_empty(campaign) };
         let options = options.as_ref().map(dnc_read::policy::parse_options).transpose()?.unwrap_or_default();
-        Ok(RequestContext { ticket: self.clone(), scope, options, call_later, with_hours, call_id, checked_by })
+        let ticket = self.clone();
+        Ok(RequestContext { ticket, scope, options, call_later, with_hours, is_dry_run: false, call_id, checked_by })
     }
 }
 
@@ -109,6 +111,11 @@ impl RequestContext {
     pub fn with_call_id_suffix(mut self, suffix: &str) -> Self {
         self.call_id.push_str(suffix);
         self
+    }
+
+    /// Makes the checks leave no audit record, event or count. Their results must not be used to allow a call.
+    pub fn dry_run(self, is_dry_run: bool) -> Self {
+        Self { is_dry_run, ..self }
     }
 
     /// The client's id of the call; may be empty.

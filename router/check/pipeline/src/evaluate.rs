@@ -98,6 +98,9 @@ pub(crate) async fn evaluate(context: &RequestContext, lookup: Lookup<'_>) -> Op
     {
         Box::pin(attempts::apply(context, &lookup, &mut results, checked_at)).await;
     }
+    if context.is_dry_run {
+        return Some(LookupResult { revision: results.view.revision, checked_at, evaluations: results.evaluations });
+    }
     let result = write_audit_record(context, &lookup, &snapshot, results, (started, checked_at)).await?;
     publish_events(context, &lookup, &snapshot, &result);
     update_counters(context, &lookup, &result.evaluations, started);

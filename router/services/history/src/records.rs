@@ -26,6 +26,7 @@ pub const STORED_SCRUB_SOURCE: &str = "upload with result storage";
 /// The `source` in the record of a scrub that checks a lead list in use again.
 pub const RECHECK_SOURCE: &str = "recheck";
 const DEFAULT_PAGE_SIZE: u32 = 100;
+const RECORDS_READ_PER_LISTED: u32 = 40;
 
 /// The ID from which a bulk request's entry IDs are derived. It is the request ID, unless the upload was undone before:
 /// the entries with those IDs can never be active again.
@@ -205,9 +206,17 @@ impl History {
             return Err(InvalidField::new("cursor", "is not the cursor of a previous page").into());
         }
         self.require_ready().await?;
-        let search = JobSearch { tenant, kinds, since_ms: 0, before, limit };
-        let jobs = self.query_jobs(tenant, ShardQuery::Jobs(search)).await?;
-        let cursor = jobs.get(limit as usize - 1).map(|last| format!("{}.{}", last.started_ms, last.id));
+        // Rechecks would crowd out what people did, so they are listed only with the scrubs.
+        let has_rechecks =
+            self.cluster.snapshot().catalog.tenants.get(&tenant).is_some_and(|it| it.options.has_lead_lists);
+        let skips_rechecks = has_rechecks && request.kind.is_empty();
+        let read_limit = if skips_rechecks { (limit * RECORDS_READ_PER_LISTED).min(MAX_PAGE_SIZE) } else { limit };
+        let search = JobSearch { tenant, kinds, since_ms: 0, before, limit: read_limit };
+        let mut jobs = self.query_jobs(tenant, ShardQuery::Jobs(search)).await?;
+        let last_read = jobs.get(read_limit as usize - 1).map(Job::position);
+        jobs.retain(|job| !(skips_rechecks && job.kind == JobKind::Scrub && job.details.source == RECHECK_SOURCE));
+        jobs.truncate(limit as usize);
+        let cursor = jobs.get(limit as usize - 1).map(Job::position).or(last_read).map(|(ms, id)| format!("{ms}.{id}"));
         let records = jobs.into_iter().map(record_to_proto).collect();
         Ok(v1::ListImportRecordsResponse { records, cursor: cursor.unwrap_or_default() })
     }

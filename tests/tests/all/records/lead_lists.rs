@@ -85,6 +85,16 @@ async fn numbers_that_become_blocked_stay_in_the_file_until_their_download_is_co
     let findings = http::get(cluster.routers[0].http, "/api/v1/dnc/findings").await?.text();
     ensure!(findings.contains("1 newly blocked number is waiting"), "{findings}");
 
+    // A policy's effect is in the other file immediately, in both directions.
+    for (mode, expected) in [("enforce", "2015550102\r\n2015550104\r\n2015550105\r\n"), ("off", "")] {
+        expect_cli(&cluster, &format!("policy set --consent {mode}"), 0, &[]).await?;
+        let paused = http::get(cluster.routers[0].http, "/api/v1/dnc/leads/unknown").await?.text();
+        ensure!(paused == expected, "{mode}: {paused}");
+    }
+    ensure!(blocked(&cluster).await?.0 == "2015550103 ");
+    let (_, page) = run_cli(&cluster, &["imports", "list"]).await?;
+    ensure!(page.to_string().contains("leads.csv") && !page.to_string().contains("recheck"), "{page}");
+
     // An erased number is no longer checked, but an opt-out that came first still reaches the dialer.
     opt_out(&cluster, "2015550104").await?;
     expect_cli(&cluster, "erase 2015550104", 0, &["from lead lists in use", "until you confirm"]).await?;

@@ -1,6 +1,6 @@
 // One past import or scrub: its file, its layout, and a scrub's receipt and results.
 
-import { call } from '../../api.js';
+import { call, request } from '../../api.js';
 import { download, save } from '../../files.js';
 import { capitalized, count, time, words } from '../../format.js';
 import { plain } from '../../notes.js';
@@ -60,29 +60,42 @@ function facts(it) {
   );
 }
 
+/** Whether a scrub's results can still be downloaded. @param {Api.ImportRecord} record @param {AbortSignal} signal */
+const hasResults = async ({ kind, source, import_id: id }, signal) =>
+  kind === 'scrub' &&
+  source === STORED_SOURCE &&
+  request('GET /api/v1/dnc/history/{id}/results', { path: { id }, signal }, async (answer) =>
+    answer.body?.cancel(),
+  ).then(
+    () => true,
+    (error) => error.problem?.status !== 404,
+  );
+
+/** @typedef {Api.ImportRecord & { hasResults: boolean }} ShownRecord */
+
 /** @param {Page} page */
 export function recordDetails(page) {
-  const record = page.task((signal, /** @type {string} */ id) =>
-    call('GET /api/v1/dnc/history/{id}', { path: { id }, signal }),
-  );
+  const record = page.task(async (signal, /** @type {string} */ id) => {
+    const found = await call('GET /api/v1/dnc/history/{id}', { path: { id }, signal });
+    return { ...found, hasResults: await hasResults(found, signal) };
+  });
   const saving = page.task((signal, /** @type {string} */ name, /** @type {string} */ id) =>
     download(name, 'GET /api/v1/dnc/history/{id}/results', { path: { id }, signal }),
   );
   const inUse = marking(page);
   const close = () => record.clear();
 
-  /** @param {Api.ImportRecord} it */
-  function scrub({ receipt: json = '', file_name: name, import_id: id, source }) {
+  /** @param {ShownRecord} it */
+  function scrub({ receipt: json = '', file_name: name, import_id: id, source, hasResults }) {
     const prefix = name.replace(/\.[^.]*$/, '') || id;
     /** @param {ScrubReceipt} receipt */
     const actions = (receipt) => ({
-      main:
-        source === STORED_SOURCE
-          ? [
-              button('Download the results', () => saving.run(`${prefix}-scrub.zip`, id)),
-              receipt.rows.clean ? inUse.button(id) : '',
-            ]
-          : '',
+      main: hasResults
+        ? [
+            button('Download the results', () => saving.run(`${prefix}-scrub.zip`, id)),
+            receipt.rows.clean ? inUse.button(id) : '',
+          ]
+        : '',
       outcome: [
         hint(
           source !== RECHECK_SOURCE && 'People may have opted out since. Before you dial these rows, scrub them again.',
@@ -95,7 +108,7 @@ export function recordDetails(page) {
     return stored(json, (receipt) => summary({ receipt, isUnfiltered: false }, actions(receipt)));
   }
 
-  /** @param {Api.ImportRecord} it */
+  /** @param {ShownRecord} it */
   const content = (it) =>
     cardWith(
       `Details of ${nameOf(it)}`,

@@ -3,7 +3,7 @@
 import { is } from '../../advice.js';
 import { call } from '../../api.js';
 import { changes } from '../../changes.js';
-import { US_STATES } from '../../places.js';
+import { placeName, US_STATES } from '../../places.js';
 import { may, session } from '../../session.js';
 import { button, card, cardWith, field, form, hint, html, note, row, select, shown, submit, table } from '../../ui.js';
 import { sentence } from '../../words.js';
@@ -85,7 +85,7 @@ export default function attempts(page) {
         may('dnc:write') ? button('Add a limit', add) : '',
         editing.view(),
         table('Limits', it.attempt_rules, {
-          Limit: (it) => it.rule,
+          Limit: (it) => it.rule.replace(/^[A-Z]{2}-[A-Z]{2}\b/, placeName),
           Reason: (it) => it.citation,
           Actions: (it) =>
             may('dnc:write') && it.source === 'tenant' ? button('Remove', () => remove(it), it.rule) : '',

@@ -175,12 +175,13 @@ export default function load(page, list, changed) {
       if (found.files.some((it) => it.format !== 'csv')) reader.inspection = undefined;
       return { load, found };
     } catch (thrown) {
-      const error = /** @type {Failure} */ (thrown);
-      const reason = { code: error.problem.reason };
-      if (list.type === 'state' && is(reason, 'coverage_missing')) {
-        const whole = await send(load, { ...all, everywhere: true }, options);
-        if (whole.kind === 'full') proposal = await proposeAreas(whole, list.registry, signal);
+      let error = /** @type {Failure} */ (thrown);
+      if (list.type === 'state' && is({ code: error.problem.reason }, 'coverage_missing')) {
+        // The file may also lack a date, which has its own proposal.
+        const whole = await send(load, { ...all, everywhere: true }, options).catch((next) => void (error = next));
+        if (whole?.kind === 'full') proposal = await proposeAreas(whole, list.registry, signal);
       }
+      const reason = { code: error.problem?.reason };
       // The message usually names one of these fields.
       if (!isRejectedAsTruncated(error)) element.querySelector('details')?.setAttribute('open', '');
       // The first day of the month or quarter in the name cannot make the list look newer than it is.

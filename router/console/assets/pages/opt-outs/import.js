@@ -4,6 +4,7 @@ import { call } from '../../api.js';
 import { recordedName } from '../../session.js';
 import { card, field, link, nameField } from '../../ui.js';
 import { importer } from '../../upload/importer.js';
+import { scrubbedBefore } from '../../upload/scrubbed.js';
 
 /** The media type of one of the router's own exports; nothing for any other file. @param {File} file */
 async function exportType(file) {
@@ -68,7 +69,10 @@ export function optOutImporter(page, changed) {
     if (options.query?.dry_run) id = newId();
     const file = /** @type {File} */ (options.body);
     const type = await exportType(file);
-    return type ? sendExport(file, type, options.query) : call('POST /api/v1/dnc/suppression/upload', options);
+    if (type) return sendExport(file, type, options.query);
+    const result = await call('POST /api/v1/dnc/suppression/upload', options);
+    const doubts = options.query?.dry_run ? await scrubbedBefore(file, options.signal) : [];
+    return doubts.length ? { ...result, diagnostics: [...doubts, ...(result.diagnostics ?? [])] } : result;
   }
 
   const fields = () => [

@@ -3,10 +3,24 @@
 import { call, request } from '../../api.js';
 import { changes } from '../../changes.js';
 import { download, save } from '../../files.js';
-import { count, some, time } from '../../format.js';
-import { plain } from '../../notes.js';
+import { count, dateOfTime, some, time } from '../../format.js';
 import { may } from '../../session.js';
-import { badge, button, card, empty, folded, hint, html, link, note, primary, row, shown, table } from '../../ui.js';
+import {
+  badge,
+  button,
+  card,
+  cardWith,
+  empty,
+  folded,
+  hint,
+  html,
+  link,
+  note,
+  primary,
+  row,
+  shown,
+  table,
+} from '../../ui.js';
 import { checkbox } from '../../upload/controls.js';
 import { sentence } from '../../words.js';
 import { markInUse } from './use.js';
@@ -89,16 +103,19 @@ export default function inUse(page) {
         note(it.state === 'overdue' ? 'warn' : 'bad', html`<b>${nameOf(it)}:</b> ${sentence(it.problem ?? '')}`),
       ),
       downloads.length ? html`<ul class="facts">${downloads.slice(0, MAX_DOWNLOADS_SHOWN).map(unconfirmed)}</ul>` : '',
-      unknown
-        ? plain(
-            html`<b>Pause ${some(unknown, 'other number')} for now.</b> A list has expired, or a consent, state or attempt rule
-              applies. That can change, so do not add them to your dialer's DNC list.`,
-            row(button('Download the numbers to pause', downloadUnknown)),
-          )
-        : '',
       total || unknown ? folded('File format', row(checkbox('Start each number with +1', e164, setFormat))) : '',
     );
   }
+
+  /** @param {number} unknown */
+  const toPause = (unknown) =>
+    cardWith(
+      `Pause ${some(unknown, 'other number')} for now`,
+      button('Download the numbers to pause', downloadUnknown),
+      hint(
+        "A DNC list has expired, or a consent, state or attempt rule applies. That can change, so do not add them to your dialer's DNC list.",
+      ),
+    );
 
   /** @param {Api.LeadList[]} lists */
   function listTable(lists) {
@@ -112,7 +129,7 @@ export default function inUse(page) {
         may('dnc:write') ? button('Stop using', () => end(it), nameOf(it)) : '',
       );
     return table('Lead lists in use', lists, {
-      File: (it) => [html`<b>${nameOf(it)}</b>`, hint(['In use since ', time(it.in_use_since)])],
+      File: (it) => [html`<b>${nameOf(it)}</b>`, hint(`In use since ${dateOfTime(it.in_use_since)}`)],
       Checked: (it) =>
         it.state === 'current'
           ? time(it.checked_at)
@@ -126,7 +143,8 @@ export default function inUse(page) {
 
   /** @param {Api.LeadLists} all */
   function content(all) {
-    if (all.lists.length) return [blocked(all), card('Lead lists in use', listTable(all.lists))];
+    if (all.lists.length)
+      return [blocked(all), all.unknown ? toPause(all.unknown) : '', card('Lead lists in use', listTable(all.lists))];
     const next = all.available
       ? 'After a scrub, select “Mark as in use”. dnc then checks its clean numbers every day, and collects those that you may no longer call.'
       : 'This needs stored scrub results. Ask the person who runs dnc to turn them on.';

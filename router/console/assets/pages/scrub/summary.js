@@ -2,7 +2,7 @@
 
 import { is, notesOf } from '../../advice.js';
 import { call } from '../../api.js';
-import { count, listed, some, time } from '../../format.js';
+import { count, date, listed, some, time } from '../../format.js';
 import { isWarning, noteOf } from '../../notes.js';
 import { folded, hint, html, link, note, row, table } from '../../ui.js';
 import { FAULTS, listName, reasonText, sentence, stateFinding } from '../../words.js';
@@ -46,7 +46,13 @@ function results(receipt) {
   const bar = ({ reason, rows }) =>
     html`<svg class="share ${reason}" viewBox="0 0 100 1" preserveAspectRatio="none" aria-hidden="true">
       <rect width=${rows ? Math.max(1, (100 * rows) / total) : 0} height="1"></rect></svg>`;
-  const all = [{ label: 'Clean', reason: 'clean', rows: clean }, ...blockedRows(receipt)];
+  const all = [{ label: 'Clean', reason: 'clean', rows: clean }];
+  // A missing list can cause two entries with one label.
+  for (const entry of blockedRows(receipt)) {
+    const known = all.find((it) => it.label === entry.label);
+    if (known) known.rows += entry.rows;
+    else all.push({ ...entry });
+  }
   return table('Rows by result', total ? all : [], {
     Result: ({ label, reason }) => [label, ' ', reason in FIXES ? link(...FIXES[reason]) : ''],
     Rows: (it) => count(it.rows),
@@ -130,7 +136,7 @@ export function summary({ receipt, isUnfiltered }, actions) {
     rows.clean
       ? hint([
           until ? ['Valid until ', time(until), '. '] : '',
-          sentence(reason ?? ''),
+          sentence(reason ?? '').replace(/\d{4}-\d\d-\d\d/, date),
           ' Later opt-outs are not covered.',
         ])
       : '',

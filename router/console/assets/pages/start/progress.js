@@ -5,7 +5,7 @@ import { statesWithoutList } from '../../places.js';
 import { may, session } from '../../session.js';
 
 export const STEPS = [
-  { id: 'federal', title: 'Load the National DNC Registry', isRequired: true },
+  { id: 'federal', title: 'Load the National DNC list', isRequired: true },
   { id: 'states', title: 'Load state DNC lists', isRequired: false },
   { id: 'optOuts', title: 'Import your existing opt-outs', isRequired: false },
   { id: 'customers', title: 'Import your customers', isRequired: false },

@@ -29,6 +29,7 @@ export const addOutbound = (change) =>
         field('Name', 'name', { required: true, hint: 'crm' }),
         select('Events', 'types', [
           ['dnc.number.suppressed dnc.number.released', 'Opt-outs'],
+          ['dnc.leads.blocked', 'Newly blocked leads'],
           ['', 'Everything except checks'],
         ]),
         field('URL', 'url', { type: 'url', required: true, hint: 'https://crm.example/dnc' }),

@@ -15,8 +15,9 @@ const MAX_WAIT_DAYS: u64 = 4;
 
 pub fn all(inputs: &FindingInputs<'_>) -> Vec<Finding> {
     let of_tenant = |(tenant, lists): &(TenantId, Option<v1::LeadLists>)| {
+        let lists = lists.as_ref();
         let findings =
-            [unchecked(inputs, lists.as_ref()), lists.as_ref().and_then(|it| newly_blocked(it, inputs.now_ms))];
+            [unchecked(inputs, lists), lists.and_then(|it| newly_blocked(it, inputs.now_ms)), lists.and_then(to_pause)];
         let tenant = Some(*tenant);
         findings.into_iter().flatten().map(move |finding| finding.with_subject(tenant, ""))
     };
@@ -58,6 +59,21 @@ fn newly_blocked(lists: &v1::LeadLists, now_ms: u64) -> Option<Finding> {
         reason!("leads_newly_blocked", count),
         format!("{numbers} waiting to be added to your dialer's DNC list{age}"),
         "import the file of this command, and then confirm it: dnc leads blocked FILE",
+    ))
+}
+
+/// Attempt limits and expiring consents cause this on ordinary days, and an expired list has its own finding.
+fn to_pause(lists: &v1::LeadLists) -> Option<Finding> {
+    let count = Some(lists.unknown).filter(|count| *count > 0)?;
+    let numbers = if count == 1 { "1 number".into() } else { format!("{} numbers", thousands(count)) };
+    Some(Finding::new(
+        Info,
+        // Reference: Numbers of the lead lists in use are UNKNOWN; pause them in the dialer.
+        reason!("leads_to_pause", count),
+        format!(
+            "pause {numbers} in your dialer: an expired list, or a consent, state or attempt rule, forbids calls for now"
+        ),
+        "download them: dnc leads unknown FILE",
     ))
 }
 

@@ -100,7 +100,11 @@ pub(super) fn place_name(code: &str) -> String {
 
 /// Such as "numbers in Texas, 201".
 fn numbers_in(areas: &[Area]) -> String {
-    format!("numbers in {}", Vec::from_iter(gaps::format_areas(areas).split(", ").map(place_name)).join(", "))
+    let named = |word: &str| {
+        let code = word.trim_end_matches(',');
+        place_name(code) + &word[code.len()..]
+    };
+    format!("numbers in {}", Vec::from_iter(gaps::format_areas(areas).split(' ').map(named)).join(" "))
 }
 
 /// The days until the first part of a registry's active list expires; `None` if it has none that can.

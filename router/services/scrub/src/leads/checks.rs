@@ -1,9 +1,9 @@
 //! Checks the numbers of lead lists again.
 //!
-//! A *recheck* is a recorded scrub of all numbers of a list. A *refresh* looks the numbers up without a record, and
-//! scrubs only those whose status has changed, so that it can run before every download.
+//! A *recheck* is a recorded scrub of all numbers of a list. A *refresh* is the same without a record, so that it can
+//! run before every download.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use dnc_api::{Error, Result};
@@ -11,13 +11,10 @@ use dnc_clock::now_ms;
 use dnc_core::base::ids::{RequestId, TenantId};
 use dnc_core::catalog::Catalog;
 use dnc_core::codec;
-use dnc_core::number::PhoneNumber;
 use dnc_core::shard::feed::LeadsBlocked;
-use dnc_core::verdict::{CallScope, Cause, Verdict};
 use dnc_history::RECHECK_SOURCE;
 use dnc_pipeline::{Pipeline, Ticket};
 use dnc_scrub::{CleanNumbers, FileDigest, Receipt, RecheckVerdict, Scrub};
-use tokio::time::Instant;
 
 use super::index::{CompletedCheck, Fault, ListEntry};
 use super::statuses::{ListStatus, StatusChanges};
@@ -26,7 +23,6 @@ use super::{LeadListError, Turn};
 use crate::checker::PipelineChecker;
 
 const CHECKED_BY: &str = "recheck of a lead list";
-const LOOKUP_NUMBERS: usize = 5_000;
 
 /// The new verdicts of some numbers of a list.
 struct ListVerdicts {
@@ -62,6 +58,10 @@ pub fn inputs_hash(catalog: &Catalog, tenant: TenantId) -> u64 {
 }
 
 impl ListVerdicts {
+    fn pairs(&self) -> impl Iterator<Item = (u64, RecheckVerdict)> {
+        self.numbers.numbers().iter().copied().zip(self.verdicts.iter().copied())
+    }
+
     fn is_complete(&self) -> bool {
         !self.verdicts.contains(&RecheckVerdict::Unavailable)
     }
@@ -74,7 +74,7 @@ impl ListVerdicts {
         }
         let block_ms = now_ms().max(index.last_block_ms + 1);
         let mut status = transaction.statuses().lists.get(&list).cloned().unwrap_or_default();
-        let changes = status.apply(self.numbers.numbers().iter().copied().zip(self.verdicts.iter().copied()), block_ms);
+        let changes = status.apply(self.pairs(), block_ms);
         if changes != StatusChanges::default() {
             transaction.statuses_mut().lists.insert(list, status);
         }
@@ -116,7 +116,7 @@ impl Turn<'_> {
         Ok(index.list(list.id)?.clone())
     }
 
-    /// Brings the statuses of one list, or of all, up to date with every acknowledged opt-out and list.
+    /// Brings the statuses of one list, or of all, up to date with every acknowledged change.
     pub async fn refresh(&self, pipeline: &Pipeline, only: Option<RequestId>) -> Result<Vec<ListFailure>> {
         let (before, mut results, mut failures) = (self.begin().await?, Vec::new(), Vec::new());
         only.map(|id| before.index.list(id)).transpose()?;
@@ -153,10 +153,14 @@ impl Turn<'_> {
         let (ticket, numbers) = self.prepare(pipeline, list).await?;
         let work = async {
             // A recorded UNKNOWN ends the cover of the last scrub, which an outage of dnc must not do.
-            self.look_up(&ticket, &numbers).await?;
-            let (verdicts, receipt) = scrub(ticket, list, numbers).await?;
-            let (mut start, result) = receipt.to_record();
+            let (trial, _) = scrub(&ticket, list, numbers, /* is_dry_run */ true).await?;
+            if !trial.is_complete() {
+                return Ok((trial, None));
+            }
+            let (verdicts, receipt) = scrub(&ticket, list, trial.numbers, /* is_dry_run */ false).await?;
+            let (mut start, mut result) = receipt.to_record();
             start.source = RECHECK_SOURCE.into();
+            result.counts.iter_mut().filter(|it| it.name == "rows").for_each(|it| it.name = "numbers".into());
             for note in self.lists.history.record(self.tenant, (start, result)).await.diagnostics {
                 tracing::warn!(%note, "the recheck of a lead list has no history record");
             }
@@ -173,18 +177,18 @@ impl Turn<'_> {
     ) -> std::result::Result<Option<ListVerdicts>, ListFailure> {
         let (ticket, numbers) = self.prepare(pipeline, list).await?;
         let work = async {
-            let found = self.look_up(&ticket, &numbers).await?;
-            // A lookup applies no policy, so a number that it finds CLEAR may still be UNKNOWN.
-            let has_changed = |(number, found): &(u64, RecheckVerdict)| {
-                let known = status.map_or(RecheckVerdict::Clear, |status| status.verdict(*number));
-                *found != known && (*found, known) != (RecheckVerdict::Clear, RecheckVerdict::Unknown)
+            let (mut found, _) = scrub(&ticket, list, numbers, /* is_dry_run */ true).await?;
+            let has_changed = |(number, verdict): &(u64, RecheckVerdict)| {
+                *verdict != status.map_or(RecheckVerdict::Clear, |status| status.verdict(*number))
             };
-            let changed = numbers.numbers().iter().copied().zip(found).filter(has_changed);
-            let changed = BTreeSet::from_iter(changed.map(|(number, _)| number));
-            if changed.is_empty() {
-                return Ok(None);
-            }
-            Ok(Some(scrub(ticket, list, numbers.subset(|number| changed.contains(&number))).await?.0))
+            let changes = BTreeMap::from_iter(found.pairs().filter(has_changed));
+            // The last recheck may have ended the cover of a number that is CLEAR again, so that needs a record.
+            let cleared = found.numbers.subset(|number| changes.get(&number) == Some(&RecheckVerdict::Clear));
+            let (recorded, _) = scrub(&ticket, list, cleared, /* is_dry_run */ false).await?;
+            let changes = BTreeMap::from_iter(changes.into_iter().chain(recorded.pairs()));
+            found.numbers = found.numbers.subset(|number| changes.contains_key(&number));
+            found.verdicts = changes.into_values().collect();
+            Ok((!found.verdicts.is_empty()).then_some(found))
         };
         work.await.map_err(|error: Error| ListFailure::new(list, error))
     }
@@ -204,27 +208,6 @@ impl Turn<'_> {
             })?,
         ))
     }
-
-    /// The verdicts of the lists, opt-outs and rules, without a record. Fails if a shard does not respond.
-    async fn look_up(&self, ticket: &Ticket, clean: &CleanNumbers) -> Result<Vec<RecheckVerdict>> {
-        let name = |name: &String| (!name.is_empty()).then(|| name.clone());
-        let scope = CallScope { tenant: self.tenant, brand: name(&clean.brand), campaign: name(&clean.campaign) };
-        let mut verdicts = Vec::with_capacity(clean.numbers().len());
-        for batch in clean.numbers().chunks(LOOKUP_NUMBERS) {
-            let numbers = Vec::from_iter(batch.iter().filter_map(|number| PhoneNumber::from_u64(*number).ok()));
-            let check = self.lists.cluster.check(&numbers, &scope, "recheck", Instant::now() + self.lists.timeout);
-            let evaluations = ticket.run_heavy(check).await.evaluations;
-            for position in 0..batch.len() {
-                verdicts.push(match evaluations.get(position).map(|evaluation| evaluation.verdict()) {
-                    None | Some(Verdict::Unknown(Cause::Unavailable)) => return Err(LeadListError::Unavailable.into()),
-                    Some(Verdict::Unknown(_)) => RecheckVerdict::Unknown,
-                    Some(Verdict::Listed) => RecheckVerdict::Listed,
-                    Some(Verdict::Clear) => RecheckVerdict::Clear,
-                });
-            }
-        }
-        Ok(verdicts)
-    }
 }
 
 /// The settings of a new scrub with the facts of the original one.
@@ -239,9 +222,14 @@ pub fn recheck_settings(numbers: &CleanNumbers) -> Scrub {
     }
 }
 
-async fn scrub(ticket: Ticket, list: &ListEntry, numbers: CleanNumbers) -> Result<(ListVerdicts, Receipt)> {
+async fn scrub(
+    ticket: &Ticket,
+    list: &ListEntry,
+    numbers: CleanNumbers,
+    is_dry_run: bool,
+) -> Result<(ListVerdicts, Receipt)> {
     let settings = recheck_settings(&numbers);
-    let checker = Arc::new(PipelineChecker::new(ticket, &settings));
+    let checker = Arc::new(PipelineChecker::new(ticket.clone(), &settings).dry_run(is_dry_run));
     let input = FileDigest { name: list.file_name.clone(), bytes: 0, sha256: list.sha256.clone() };
     let result = settings.recheck(&numbers, input, checker).await;
     let (verdicts, receipt) = result.map_err(|error| Error::new(&dnc_scrub::Error::from(error)))?;
