@@ -36,6 +36,9 @@ pub struct TablePreview {
     pub columns: Vec<String>,
     /// The columns whose numbers would be checked, as indexes into `columns`.
     pub phone_columns: Vec<usize>,
+    /// The columns from which a lead's state would be read, in the same form.
+    #[schema(required = false)]
+    pub address_columns: Vec<usize>,
     /// The first 5 rows, with long cells shortened.
     pub sample: Vec<Vec<String>>,
     /// The count of rows.
@@ -73,6 +76,7 @@ impl LeadSink for Collector {
             name: TableSummary::new(&table).name,
             columns: column_names(&table).iter().map(|name| display_text(name)).collect(),
             phone_columns: table.phone_columns,
+            address_columns: table.address_columns.iter().map(|(index, _)| *index).collect(),
             ..TablePreview::default()
         });
         self.preview.diagnostics.extend(table.notes);

@@ -37,12 +37,16 @@ function column(reader, { layout, fields, roles }, at) {
   const name = layout.columns[at].name || `column ${at + 1}`;
   const field = reader.choices.fields.get(at) ?? layout.columns[at].field;
   const filter = reader.filters.get(at);
-  const isUnused = UNUSED.includes(field);
+  const { tables } = /** @type {Partial<Api.ScrubPreview>} */ (reader.preview.value ?? {});
+  const isAddress = UNUSED.includes(field) && tables?.[0]?.address_columns?.includes(at);
+  const isUnused = UNUSED.includes(field) && !isAddress;
   const isOpen = filter ? !filter.values.length : ['undecided', 'action'].includes(field);
   const label = fields.find((it) => it.field === field)?.label ?? field;
   const selectable = fields.filter((it) => it.selectable);
   const meanings = selectable.filter((it) => it.field !== 'ignore').map((it) => [it.field, capitalized(it.label)]);
-  const detected = selectable.some((it) => it.field === field) ? '' : capitalized(roles?.[at] ?? label);
+  const detected = selectable.some((it) => it.field === field)
+    ? ''
+    : capitalized(isAddress ? 'where the lead lives' : (roles?.[at] ?? label));
   const chosen = filter ? FILTERS[Number(filter.isNegated)][0] : field;
   const partner = layout.columns[(layout.columns[at].phone_column ?? 0) - 1];
 

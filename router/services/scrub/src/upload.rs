@@ -56,6 +56,7 @@ impl Upload {
         let context = checker.context()?;
         scrub.checked_by = match (scrub.checked_by.as_str(), context.audit_ids().key) {
             (name, "") | ("", name) => name.into(),
+            (name, key) if name == key => name.into(),
             (name, key) => format!("{name} ({key})"),
         };
         let key_name = Arc::from(context.audit_ids().key);

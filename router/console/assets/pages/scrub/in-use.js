@@ -4,7 +4,7 @@ import { call, request } from '../../api.js';
 import { changes } from '../../changes.js';
 import { download, save } from '../../files.js';
 import { count, dateOfTime, some, time } from '../../format.js';
-import { may } from '../../session.js';
+import { may, session } from '../../session.js';
 import {
   badge,
   button,
@@ -12,6 +12,7 @@ import {
   cardWith,
   empty,
   folded,
+  form,
   hint,
   html,
   link,
@@ -49,8 +50,8 @@ export default function inUse(page) {
       }),
     );
 
-  const downloadUnknown = () =>
-    change.run(() => download('do-not-call-for-now.csv', 'GET /api/v1/dnc/leads/unknown', { query: { e164 } }));
+  const downloadUnknown = (list = '') =>
+    change.run(() => download('do-not-call-for-now.csv', 'GET /api/v1/dnc/leads/unknown', { query: { list, e164 } }));
 
   /** @param {Api.LeadDownload} it */
   const confirm = ({ id }) =>
@@ -83,10 +84,13 @@ export default function inUse(page) {
       },
     );
 
-  /** @param {Api.LeadDownload} it */
-  const unconfirmed = (it) =>
-    html`<li><div><b>${fileName(it.id)}</b>${hint([some(it.numbers, 'number'), ', downloaded ', time(it.downloaded_at)])}</div>
+  /** @param {Api.LeadDownload} it @param {Api.LeadList[]} lists */
+  function unconfirmed(it, lists) {
+    const only = lists.find(({ id }) => id === it.list);
+    const source = lists.length > 1 ? ` from ${only ? nameOf(only) : 'all lists'}` : '';
+    return html`<li><div><b>${fileName(it.id)}</b>${hint([some(it.numbers, 'number'), source, ', downloaded ', time(it.downloaded_at)])}</div>
       ${may('dnc:write') ? button('My dialer has this file', () => confirm(it), fileName(it.id)) : ''}</li>`;
+  }
 
   /** @param {Api.LeadLists} all */
   function blocked({ lists, newly_blocked: total, unknown, downloads }) {
@@ -98,12 +102,25 @@ export default function inUse(page) {
     return card(
       "For your dialer's DNC list",
       html`<div class="headline"><p>${headline}</p>${row(total ? primary('Download', () => downloadBlocked()) : '')}</div>`,
+      hint(
+        session.usesBrands &&
+          lists.length > 1 &&
+          total + unknown &&
+          'The files cover all lists. If your dialer keeps brands apart, download each list below.',
+      ),
       change.view(),
       late.map((it) =>
         note(it.state === 'overdue' ? 'warn' : 'bad', html`<b>${nameOf(it)}:</b> ${sentence(it.problem ?? '')}`),
       ),
-      downloads.length ? html`<ul class="facts">${downloads.slice(0, MAX_DOWNLOADS_SHOWN).map(unconfirmed)}</ul>` : '',
-      total || unknown ? folded('File format', row(checkbox('Start each number with +1', e164, setFormat))) : '',
+      downloads.length
+        ? html`<ul class="facts">${downloads.slice(0, MAX_DOWNLOADS_SHOWN).map((it) => unconfirmed(it, lists))}</ul>`
+        : '',
+      total || unknown
+        ? folded(
+            'File format',
+            form(() => {}, checkbox('Start each number with +1', e164, setFormat)),
+          )
+        : '',
     );
   }
 
@@ -111,7 +128,7 @@ export default function inUse(page) {
   const toPause = (unknown) =>
     cardWith(
       `Pause ${some(unknown, 'other number')} for now`,
-      button('Download the numbers to pause', downloadUnknown),
+      button('Download the numbers to pause', () => downloadUnknown()),
       hint(
         "A DNC list has expired, or a consent, state or attempt rule applies. That can change, so do not add them to your dialer's DNC list.",
       ),
@@ -119,12 +136,12 @@ export default function inUse(page) {
 
   /** @param {Api.LeadList[]} lists */
   function listTable(lists) {
+    /** @type {(numbers: number, save: () => unknown, about: string) => unknown} */
+    const figure = (numbers, save, about) =>
+      numbers && lists.length > 1 ? button(`Download ${count(numbers)}`, save, about) : count(numbers);
     /** @param {Api.LeadList} it */
     const actions = (it) =>
       row(
-        lists.length > 1 && it.newly_blocked
-          ? button('Download', () => downloadBlocked(it.id), `only ${nameOf(it)}`)
-          : '',
         may('dnc:write') && it.state !== 'lost' ? button('Check now', () => check(it), nameOf(it)) : '',
         may('dnc:write') ? button('Stop using', () => end(it), nameOf(it)) : '',
       );
@@ -135,8 +152,9 @@ export default function inUse(page) {
           ? time(it.checked_at)
           : badge(it.state === 'overdue' ? 'warn' : 'bad', STATES[it.state] ?? it.state),
       Numbers: (it) => count(it.numbers),
-      'Newly blocked': (it) => count(it.newly_blocked),
-      'To pause': (it) => count(it.unknown),
+      'Newly blocked': (it) =>
+        figure(it.newly_blocked, () => downloadBlocked(it.id), `the newly blocked numbers of ${nameOf(it)}`),
+      'To pause': (it) => figure(it.unknown, () => downloadUnknown(it.id), `the numbers to pause of ${nameOf(it)}`),
       Actions: actions,
     });
   }

@@ -26,7 +26,7 @@ export function marking(page) {
     if (state !== 'current') return note('bad', `This list is in use, but its check failed: ${problem}. `, next);
     const since = blocked ? ` ${some(blocked, 'number')} became blocked since the scrub.` : '';
     return plain(
-      `This list is in use. dnc checks it every day, and collects its newly blocked numbers.${since} `,
+      `This list is in use. dnc checks it every day, and collects its newly blocked numbers.${since} Your dialer must have only its clean rows. `,
       next,
     );
   }

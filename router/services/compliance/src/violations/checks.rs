@@ -130,9 +130,13 @@ impl<'a> CheckWindow<'a> {
     }
 
     /// The check that counts as the scrub. The call's own does, unless the last check between it and the call was LISTED
-    /// for the same names.
-    pub fn scrub(self, names: ScopeHash, own: Option<&'a Check>) -> Option<&'a Check> {
-        let mut matching = self.newest_first().filter(|check| check.event.facts.names.matches(names));
+    /// for the same names. A recheck's block does not count if the number `was_clear` again at the call, as after an undo.
+    pub fn scrub(self, names: ScopeHash, own: Option<&'a Check>, was_clear: bool) -> Option<&'a Check> {
+        let is_outdated = move |check: &Check| {
+            was_clear && check.event.stored.is_recheck && !matches!(check.event.stored.result, CheckResult::Clear(_))
+        };
+        let mut matching =
+            self.newest_first().filter(|check| check.event.facts.names.matches(names) && !is_outdated(check));
         let Some(own) = own else {
             // A later check with another ID was made for a later call.
             return self.nearest(

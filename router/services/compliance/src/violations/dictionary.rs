@@ -42,6 +42,7 @@ pub(super) struct ContextFacts {
     /// Whether its disposition asks not to be called.
     pub asks_to_stop: bool,
     pub is_before_dialing: bool,
+    pub is_recheck: bool,
 }
 
 #[derive(Default)]
@@ -104,7 +105,7 @@ impl Dictionary {
     }
 
     pub(super) fn add_context(&mut self, text: &str) -> ContextFacts {
-        let EventContext { brand, campaign, call } = EventContext::decode(text).unwrap_or_default();
+        let EventContext { brand, campaign, api, call } = EventContext::decode(text).unwrap_or_default();
         let (names, agent, line) = (ScopeHash::new(&brand, &campaign), TextHash::new(&call.agent), call.line());
         let live = if call.prerecorded == "false" { ProfileSet::LIVE } else { ProfileSet::ANY };
         let profile = ProfileSet::with_values([&*call.channel, &call.purpose, &call.technology]).narrow(live);
@@ -118,6 +119,7 @@ impl Dictionary {
             line,
             asks_to_stop: self.is_stop_disposition(call.disposition),
             is_before_dialing: !call.before_dialing.is_empty(),
+            is_recheck: api == dnc_pipeline::Api::Recheck.as_str(),
         }
     }
 }

@@ -40,6 +40,7 @@ pub struct EventReader {
 pub struct EventContext {
     pub brand: String,
     pub campaign: String,
+    pub api: String,
     pub call: CallDetails,
 }
 
@@ -122,9 +123,9 @@ impl EventReader {
                     }
                     continue;
                 }
-                let ContextFacts { stated: mut facts, agent, line, asks_to_stop, is_before_dialing } = *contexts
-                    [head.context]
-                    .get_or_insert_with(|| self.dictionary.add_context(&records.contexts()[head.context]));
+                let ContextFacts { stated: mut facts, agent, line, asks_to_stop, is_before_dialing, is_recheck } =
+                    *contexts[head.context]
+                        .get_or_insert_with(|| self.dictionary.add_context(&records.contexts()[head.context]));
                 let kind = if name.partition.kind == RecordKind::Checks && is_lead_mark(head.id) {
                     EventKind::LeadMark
                 } else if name.partition.kind == RecordKind::Checks {
@@ -137,7 +138,7 @@ impl EventReader {
                     EventKind::Check(CheckEvent {
                         call_id,
                         facts,
-                        stored: StoredCheck { is_before_dialing, is_for_one_call, ..stored },
+                        stored: StoredCheck { is_before_dialing, is_for_one_call, is_recheck, ..stored },
                     })
                 } else {
                     let read = || {

@@ -183,7 +183,9 @@ impl Reading<'_> {
 
     fn assess_address(&self, facts: CallFacts, link: Option<&Link<'_>>, address: Option<&Check>) -> Assessment {
         let (source, own) = (link.map(|link| link.check), link.filter(|link| link.is_own).map(|link| link.check));
-        let scrub = self.window.scrub(facts.stated.names, own);
+        let mut verdicts = cases_for(&self.base.stored.cases, facts.stated.names).map(|case| case.verdict).peekable();
+        let was_clear = verdicts.peek().is_some() && verdicts.all(|verdict| verdict == StoredVerdict::Clear);
+        let scrub = self.window.scrub(facts.stated.names, own, was_clear);
         let facts = address.iter().fold(facts, |facts, check| {
             facts.with(StatedFacts { states: check.event.facts.states, ..Default::default() }, FactSource::Check)
         });
@@ -353,7 +355,8 @@ impl Reading<'_> {
         // A dialer's code for a campaign often differs from the name that was typed for its scrub.
         let other_campaign = || {
             let any_campaign = ScopeHash([result.facts.stated.names.0[0], TextHash::default()]);
-            let other = scrub.is_none().then(|| self.window.scrub(any_campaign, None))??;
+            let other =
+                scrub.is_none().then(|| self.window.scrub(any_campaign, None, verdict == StoredVerdict::Clear))??;
             matches!(other.event.stored.result, CheckResult::Clear(_)).then_some(UndeterminedCause::Campaign)
         };
         let late_check = || {

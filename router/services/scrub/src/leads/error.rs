@@ -37,10 +37,11 @@ pub enum LeadListError {
     )]
     #[failure(kind = Precondition, code = "too_many_lead_lists")]
     Full,
-    /// Reference: The stored numbers of a lead list are gone, as after a restore; scrub its leads again, and end the old
-    /// list.
+    /// Reference: The stored numbers of a lead list are gone, as after a restore; scrub its leads again, replace them in
+    /// the dialer with the new clean file, and end the old list.
     #[error(
-        "the stored numbers of a lead list are gone; scrub its leads again, mark that scrub as in use, and end the old list"
+        "the stored numbers of a lead list are gone; scrub its leads again, replace them in your dialer with the new clean \
+         file, mark that scrub as in use, and then stop using the old list"
     )]
     #[failure(kind = Precondition, code = "lead_list_lost")]
     Lost,

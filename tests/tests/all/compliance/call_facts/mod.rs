@@ -56,7 +56,10 @@ async fn a_call_takes_missing_facts_from_its_check_and_is_undetermined_without_t
     cli.run(&format!("exempt grant {LISTED} --basis consent --brand Harbor --since {} --granted-by web", days_ago(9)))?;
     cli.run(&format!("check {LISTED} --brand Harbor --call-id c"))?;
     cli.write("leads.csv", "Phone\n3125559001\n3125559002\n")?;
-    cli.expect_error("scrub leads.csv --out o --technology prerecorded --purpose marketing", "2 no_consent")?;
+    cli.expect_error(
+        "scrub leads.csv --out o --technology prerecorded --purpose marketing",
+        "No consent on record for this kind of call  2",
+    )?;
     cli.run("check 3125559003 3125559004 3125559005")?;
     cli.run("suppress add 3125559006 --reason stop --added-by kim")?;
     let rows = ["0100,c,,", "9001,,,", "9002,,manual,", "9003,,,robo", "9004,,,", "9005,,manual,winter", "9006,,,"];
@@ -110,7 +113,10 @@ async fn the_check_for_a_redial_does_not_clear_the_call_before_it() -> Result<()
     cli.run("policy set --consent enforce --hours off")?;
     cli.run("policy defaults --technology manual")?;
     cli.write("leads.csv", "Phone\n3125559002\n")?;
-    cli.expect_error("scrub leads.csv --out o --technology prerecorded --purpose marketing", "1 no_consent")?;
+    cli.expect_error(
+        "scrub leads.csv --out o --technology prerecorded --purpose marketing",
+        "No consent on record for this kind of call  1",
+    )?;
     cli.write("cdr.csv", &format!("phone,technology,time\n3125559002,manual,{:.3}\n", Timestamp::now()))?;
     cli.run("check 3125559002 --call-id redial")?;
     cli.run("calls import cdr.csv")?;

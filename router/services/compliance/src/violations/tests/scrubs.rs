@@ -55,6 +55,26 @@ fn a_scrub_covers_a_number_that_joined_the_registry_only_within_its_limits() {
 }
 
 #[test]
+fn a_recheck_ends_the_cover_of_a_scrub_only_while_the_number_is_blocked() {
+    let valid =
+        StoredCheck { result: CheckResult::Clear(Some(CALLED_MS + 1)), federal_list: list(2), ..Default::default() };
+    for (is_recheck, result, verdict, is_violation) in [
+        (true, CheckResult::Listed, FEDERAL, true),
+        (true, CheckResult::Listed, StoredVerdict::Clear, false),
+        (true, CheckResult::Unknown, StoredVerdict::Clear, false),
+        (false, CheckResult::Listed, StoredVerdict::Clear, true),
+    ] {
+        let cases = vec![Case { verdict, federal_list: list(0), ..Default::default() }];
+        let events = [
+            check(CALLED_MS - 2 * DAY_MS, "", brand(""), valid),
+            check(CALLED_MS - DAY_MS, "", brand(""), StoredCheck { result, is_recheck, ..valid }),
+            (CALLED_MS, call_with("c", brand(""), StoredCall { cases, ..Default::default() })),
+        ];
+        assert_eq!(assessed_calls(events)[0].result.is_violation(), is_violation, "{is_recheck} {}", verdict.as_str());
+    }
+}
+
+#[test]
 fn a_call_without_seconds_follows_the_gates_decision_in_its_minute() {
     for (is_before_dialing, check_id, call_ids, lawful) in [
         (true, "c", &["c"][..], 1),
