@@ -1509,6 +1509,7 @@ declare namespace Api {
     removed: Array<string>;
   }
   interface ScrubTablePreview {
+    address_columns?: Array<number>;
     columns: Array<string>;
     excluded_rows?: number;
     invalid_rows: number;

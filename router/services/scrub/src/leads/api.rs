@@ -19,13 +19,14 @@ use dnc_scrub::{CleanNumbers, MAX_CLEAN_NUMBERS};
 use futures::{StreamExt, stream};
 use serde::Deserialize;
 use tokio::time::{Instant, timeout_at};
+use tonic::Code;
 use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::changes::parse_list_id;
 use super::download::LeadFile;
-use super::{LeadLists, stored_lead_lists};
+use super::{LeadListError, LeadLists, stored_lead_lists};
 use crate::ScrubApi;
 use crate::store::{StoreError, run_blocking};
 
@@ -57,13 +58,14 @@ impl ScrubApi {
         &self,
         call: &Call,
         tenant: TenantId,
-        parts: Requests<v1::UseLocalScrubRequest>,
+        mut parts: Requests<v1::UseLocalScrubRequest>,
     ) -> Result<v1::LeadList> {
+        let first = next_part(&mut parts, Instant::now() + UPLOAD_TIMEOUT).await?.ok_or(LeadListError::Empty)?;
         let lists = self.lead_lists(call).await?;
         let (turn, generation) = (lists.turn(tenant).await?, lists.store.generation(tenant).await?);
-        let (id, numbers) = receive(parts).await?;
+        let numbers = receive(first.numbers.unwrap_or_default(), parts).await?;
         let numbers = run_blocking(|| CleanNumbers::try_from(numbers)).await??;
-        Box::pin(turn.add(call, &lists.find_scrub(tenant, &id).await?, &generation, numbers)).await
+        Box::pin(turn.add(call, &lists.find_scrub(tenant, &first.id).await?, &generation, numbers)).await
     }
 
     pub(crate) async fn list_lead_lists(
@@ -125,13 +127,22 @@ impl ScrubApi {
     }
 }
 
-/// Joins the parts of an upload, and returns them with the scrub's ID.
-async fn receive(mut parts: Requests<v1::UseLocalScrubRequest>) -> Result<(String, v1::CleanNumbers)> {
+async fn next_part(
+    parts: &mut Requests<v1::UseLocalScrubRequest>,
+    deadline: Instant,
+) -> Result<Option<v1::UseLocalScrubRequest>> {
+    let part = timeout_at(deadline, parts.next()).await.map_err(|_| UploadError::Interrupted)?;
+    part.transpose().map_err(|status| match status.code() {
+        Code::OutOfRange | Code::InvalidArgument => InvalidField::new("numbers", status.message().to_owned()).into(),
+        _ => UploadError::Interrupted.into(),
+    })
+}
+
+/// Adds the other parts of an upload to its first.
+async fn receive(mut all: v1::CleanNumbers, mut parts: Requests<v1::UseLocalScrubRequest>) -> Result<v1::CleanNumbers> {
     let (deadline, mut items) = (Instant::now() + UPLOAD_TIMEOUT, 0);
-    let mut upload: Option<(String, v1::CleanNumbers)> = None;
-    while let Some(part) = timeout_at(deadline, parts.next()).await.map_err(|_| UploadError::Interrupted)? {
-        let v1::UseLocalScrubRequest { id, numbers } = part.map_err(|_| UploadError::Interrupted)?;
-        let part = numbers.unwrap_or_default();
+    while let Some(request) = next_part(&mut parts, deadline).await? {
+        let part = request.numbers.unwrap_or_default();
         let addresses = part.addresses.iter().map(|group| ITEMS_PER_STATE + group.state.len() + group.numbers.len());
         items += part.numbers.len() + part.marked.len() + addresses.sum::<usize>();
         if items > MAX_UPLOAD_ITEMS {
@@ -139,16 +150,11 @@ async fn receive(mut parts: Requests<v1::UseLocalScrubRequest>) -> Result<(Strin
                 InvalidField::new("numbers", format!("must be at most {MAX_CLEAN_NUMBERS} phone numbers")).into()
             );
         }
-        match &mut upload {
-            None => upload = Some((id, part)),
-            Some((_, all)) => {
-                all.numbers.extend(part.numbers);
-                all.marked.extend(part.marked);
-                all.addresses.extend(part.addresses);
-            }
-        }
+        all.numbers.extend(part.numbers);
+        all.marked.extend(part.marked);
+        all.addresses.extend(part.addresses);
     }
-    Ok(upload.ok_or(super::LeadListError::Empty)?)
+    Ok(all)
 }
 
 pub fn routes() -> OpenApiRouter<Arc<ScrubApi>> {
