@@ -85,7 +85,7 @@ export default function attempts(page) {
         may('dnc:write') ? button('Add a limit', add) : '',
         editing.view(),
         table('Limits', it.attempt_rules, {
-          Limit: (it) => it.rule.replace(/^[A-Z]{2}-[A-Z]{2}\b/, placeName),
+          Limit: (it) => it.rule?.replace(/^[A-Z]{2}-[A-Z]{2}\b/, placeName),
           Reason: (it) => it.citation,
           Actions: (it) =>
             may('dnc:write') && it.source === 'tenant' ? button('Remove', () => remove(it), it.rule) : '',
