@@ -85,7 +85,7 @@ async function setUp(server) {
 
 const colored = (tab) => tab.locator('main :is(.note, .grid th):is(.warn, .bad)').allInnerTexts();
 
-/** Opens a page anew, and waits for its drop zone. */
+/** Reloads the console at a page, and waits for its drop zone. */
 async function open(tab, hash) {
   await tab.evaluate((hash) => (location.hash = hash), hash);
   await tab.reload();
