@@ -171,6 +171,7 @@ impl Services {
             pipeline: Pipeline::new(cluster.clone(), options.limits(), auth, outputs),
             settings,
             upload_slots: FairSemaphore::new(options.max_uploads),
+            uploads: Default::default(),
             cluster,
             stop,
             predecessor_search_done,

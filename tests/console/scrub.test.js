@@ -189,3 +189,12 @@ test(
   },
   { failing: /ERR_FAILED/ },
 );
+
+test('a long scrub shows how much of the file is checked', async (tab) => {
+  await choose(tab, HEADER + CLEAR.repeat(1_500_000));
+  await press(tab, 'Scrub');
+  await tab.locator('progress[aria-label="Checking the numbers"][value]').waitFor();
+  await sees(tab, /Checking the numbers… \d+%/);
+  await press(tab, 'Cancel');
+  await sees(tab, 'The scrub was canceled.');
+});

@@ -175,7 +175,7 @@ class Office:
         return [lead for lead in leads if lead.phone not in reasons]
 
     def replace_lead_list(self) -> None:
-        """Gives the hosted dialer a new list, as each week and after a restore."""
+        """Gives the hosted dialer a new list, as it gets each week."""
         for old in self.server.api("GET", "/dnc/leads/lists")["lists"]:
             self.run("leads", "end", old["id"])
         self._leads_in_use = self.scrub(self.population.newest(300), "--in-use")

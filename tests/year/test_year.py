@@ -75,8 +75,7 @@ def restore(office, recovery_file, bucket):
     server.api("POST", "/cluster/backups/take-over")
     office.import_call_log()
     server.processes.run("policy", "accept-attempt-gap")
-    assert [it["state"] for it in server.api("GET", "/dnc/leads/lists")["lists"]] == ["lost"]
-    office.replace_lead_list()
+    office.update_dialer()
 
 
 def monthly_report(office, last_day):

@@ -74,13 +74,13 @@ pub fn run(args: LeadsArgs) -> crate::CommandFuture {
                 let send = async |client: &Client| client.list_lead_lists().await;
                 let lists = call(&client_args, "failed to list the lead lists", send).await?;
                 client_args.output.print_list(&lists, &lists.lists, print_lists)?;
-                return Ok(report_problems(&lists.lists));
+                return Ok(ExitCode::from(u8::from(report_problems(&lists.lists))));
             }
             Command::Use(IdArgs { id, client_args }) => {
                 let send = async |client: &Client| client.use_scrub(&id).await;
                 let list = call(&client_args, "failed to mark the scrub as in use", send).await?;
                 client_args.output.print(&list, |list| output::line(describe(list)))?;
-                return Ok(report_problems(&[list]));
+                return Ok(ExitCode::from(u8::from(report_problems(&[list]))));
             }
             Command::End(IdArgs { id, client_args }) => {
                 let send = async |client: &Client| client.end_lead_list(&id).await;
@@ -109,11 +109,11 @@ pub(crate) fn describe(list: &LeadList) -> String {
     format!("{} is in use as {}; numbers: {numbers}, newly blocked: {blocked}", list.file_name, list.id)
 }
 
-/// Warns of each list that is not current, and returns the exit code.
-pub(crate) fn report_problems(lists: &[LeadList]) -> ExitCode {
+/// Warns of each list that is not current, and returns whether there is one.
+pub(crate) fn report_problems(lists: &[LeadList]) -> bool {
     let late = Vec::from_iter(lists.iter().filter(|list| list.state != "current"));
     late.iter().for_each(|list| output::warning(format_args!("{}: {}", list.file_name, list.problem)));
-    ExitCode::from(u8::from(!late.is_empty()))
+    !late.is_empty()
 }
 
 fn print_lists(lists: &LeadLists) -> Result<()> {

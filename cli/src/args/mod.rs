@@ -51,8 +51,8 @@ pub enum Command {
     Check(dnc_commands::check::CheckArgs),
     /// Scrub a lead file: split it into rows that may be called and rows that may not, with a receipt.
     ///
-    /// Exit codes: 0 on success, 1 if the results are complete but some numbers are UNKNOWN, 2 on failure (no results
-    /// are written).
+    /// Exit codes: 0 on success, 1 if the results are complete but some numbers are UNKNOWN or the first check of --in-use
+    /// failed, 2 on failure (no results are written).
     Scrub(dnc_commands::scrub::ScrubArgs),
     /// Keep the lead lists in your dialer clean: list them, and download their newly blocked numbers.
     Leads(dnc_commands::leads::LeadsArgs),

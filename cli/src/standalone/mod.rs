@@ -215,7 +215,8 @@ fn with_own_files(mut options: Options, dir: &ServerDir) -> Result<Options> {
         (format!("{}/backups", access.url), secret_key::ensure_file(&path, "backup.key")?);
     if options.scrub_results.location.is_empty() {
         options.scrub_results.location = dir.scrub_location().context("failed to create the directory for scrubs")?;
-        options.scrub_results.key_file = secret_key::ensure_file(&path, "scrub.key")?;
+        options.scrub_results.key_file = options.backup.key_file.clone();
+        options.scrub_results.backup_location = Some(access.url.clone());
     }
     if !options.sync.places.is_empty() {
         options.sync.places.push(options.backup.place.clone());

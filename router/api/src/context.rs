@@ -10,6 +10,7 @@ use dnc_pipeline::{AuthMode, Pipeline};
 use tokio_util::sync::CancellationToken;
 
 use crate::Origin;
+use crate::progress::RunningUploads;
 
 /// The state of a router that belongs to no single service.
 #[derive(Clone)]
@@ -22,6 +23,8 @@ pub struct Context {
     pub settings: Settings,
     /// Limits concurrent uploads, with a fair share for each tenant.
     pub upload_slots: Arc<FairSemaphore>,
+    /// The progress of the uploads and list imports.
+    pub uploads: RunningUploads,
     /// Canceled when the router starts to shut down.
     pub stop: CancellationToken,
     /// Used as a latch: canceled once the router knows whether this cluster replaces a lost one.

@@ -16,6 +16,7 @@ pub mod layouts;
 pub mod mail;
 pub mod messages;
 mod origin;
+pub mod progress;
 pub mod rest;
 pub mod telemetry;
 pub mod upload;

@@ -20,6 +20,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::grpc::Requests;
 use crate::layouts::{FileHeader, name_and_options};
+use crate::progress::ProgressReporter;
 use crate::rest::{ADVICE, Problem, media_type};
 use crate::{Call, Result};
 
@@ -61,6 +62,10 @@ pub struct SpooledFile {
     request: TicketWatch,
     /// One of the router's `max_uploads` slots.
     pub slot: Permit,
+    /// Each read reports its position here.
+    pub progress: ProgressReporter,
+    /// The file's size in bytes.
+    pub length: u64,
 }
 
 /// The file that the operation of a `file_upload` receives.
@@ -108,7 +113,8 @@ pub async fn spool(call: &Call, mut chunks: impl Stream<Item = Result<Bytes>> + 
     }
     file.flush().await.map_err(UploadError::Spool)?;
     file.rewind().await.map_err(UploadError::Spool)?;
-    Ok(SpooledFile { file: file.into_std().await, request: call.ticket.watch(), slot })
+    let (request, progress) = (call.ticket.watch(), call.uploads.register(call)?);
+    Ok(SpooledFile { file: file.into_std().await, request, slot, progress, length: bytes })
 }
 
 /// Stores an opt-out file, an exemption file or a call log.
@@ -147,6 +153,7 @@ impl SpooledFile {
 
 impl Read for SpooledFile {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.progress.set("reading", self.file.stream_position()?, self.length);
         self.reader().read(buffer)
     }
 }

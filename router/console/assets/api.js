@@ -12,6 +12,10 @@ export class Failure extends Error {
   }
 }
 
+const PROGRESS_INTERVAL_MS = 700;
+
+const randomId = () => crypto.getRandomValues(new Uint32Array(4)).join('-');
+
 /** The last write of which it is not known whether it was done. Sent again, it has the same Idempotency-Key. */
 let unsettled = { write: '', key: '' };
 
@@ -37,9 +41,10 @@ export async function request(route, options, read) {
   if (key) headers.set('authorization', `Bearer ${key}`);
   if (tenant) headers.set('x-dnc-tenant', tenant);
   if (json) headers.set('content-type', 'application/json');
+  if (options.progress) headers.set('x-request-id', randomId());
   if (writes) {
     const write = [tenant, method, url, json && body].join();
-    if (unsettled.write !== write) unsettled = { write, key: crypto.getRandomValues(new Uint32Array(4)).join('-') };
+    if (unsettled.write !== write) unsettled = { write, key: randomId() };
     if (options.idempotent) headers.set('idempotency-key', unsettled.key);
   }
 
@@ -76,7 +81,7 @@ export const call = (route, options = {}) => request(route, options, (answer) =>
 /**
  * Sends a file and reports the progress, which fetch cannot do. The response has no headers.
  * @param {string} method @param {URL} url @param {Headers} headers @param {Blob | FormData} body @param {AbortSignal} signal
- * @param {(fraction: number) => void} progress @returns {Promise<Response>}
+ * @param {(state: UploadState) => void} progress @returns {Promise<Response>}
  */
 function upload(method, url, headers, body, signal, progress) {
   return new Promise((resolve, reject) => {
@@ -85,8 +90,18 @@ function upload(method, url, headers, body, signal, progress) {
     xhr.open(method, url);
     headers.forEach((value, name) => xhr.setRequestHeader(name, value));
     xhr.responseType = 'blob';
-    xhr.upload.onprogress = ({ loaded, total }) => progress(loaded / (total || 1));
-    xhr.upload.onload = () => progress(1);
+    xhr.upload.onprogress = ({ loaded, total }) => progress({ sent: loaded / (total || 1) });
+    xhr.upload.onload = async () => {
+      const [path, isRunning] = [{ id: headers.get('x-request-id') ?? '' }, () => xhr.readyState !== xhr.DONE];
+      progress({ sent: 1 });
+      for (;;) {
+        await new Promise((resume) => setTimeout(resume, PROGRESS_INTERVAL_MS));
+        if (!isRunning()) return;
+        // Another router may respond, or none. The upload's own response reports any failure.
+        const work = await call('GET /api/v1/dnc/files/progress/{id}', { path, signal }).catch(() => undefined);
+        if (work?.phase && isRunning()) progress({ sent: 1, work });
+      }
+    };
     xhr.onload = () => resolve(new Response(xhr.response?.size ? xhr.response : null, { status: xhr.status }));
     xhr.onerror = xhr.onabort = reject;
     signal.addEventListener('abort', () => xhr.abort());

@@ -132,18 +132,15 @@ export const LIST_TYPES = {
 /** @param {string} type */
 export const isLineType = (type) => type === 'wireless_blocks' || type.startsWith('ported_to_');
 
-/** @typedef {{ registry?: string, type?: string, jurisdiction?: string }} NamedList */
-
-/** The state that keeps a list. A check's result has only the registry's name, such as `tx`. @param {NamedList} list */
-export function stateOfList({ registry = '', type = 'state', jurisdiction }) {
-  if (type !== 'state') return undefined;
+/** The state that a registry is named after, such as `tx`. @param {{ registry?: string }} list */
+export function stateOfList({ registry = '' }) {
   const letters = (/** @type {string} */ text) => text.toLowerCase().replace(/[^a-z\d]/g, '');
   const isNamed = (/** @type {Choice} */ [code, name]) =>
     code === `US-${registry.toUpperCase()}` || letters(name) === letters(registry);
-  return jurisdiction || US_STATES.find(isNamed)?.[0];
+  return US_STATES.find(isNamed)?.[0];
 }
 
-/** The same title as in findings, mail and receipts: see core/src/registry/title.rs. @param {NamedList} list */
+/** The same title as in findings, mail and receipts: see core/src/registry/title.rs. @param {{ registry?: string }} list */
 export function listName(list) {
   if (list.registry === 'federal') return 'National DNC list';
   const state = stateOfList(list);

@@ -41,6 +41,7 @@ pub fn state(fake: &FakeCluster, limits: Limits, settings: Settings) -> State {
         pipeline: Pipeline::new(fake.shared(), limits, AuthSettings::default(), outputs()),
         settings,
         upload_slots: FairSemaphore::new(1),
+        uploads: Default::default(),
         stop: CancellationToken::new(),
         predecessor_search_done: CancellationToken::new(),
     })

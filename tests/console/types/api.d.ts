@@ -25,6 +25,7 @@ declare namespace Api {
     'GET /api/v1/dnc/coverage': TenantCoverage;
     'GET /api/v1/dnc/exemptions': FoundExemptions;
     'GET /api/v1/dnc/exemptions/{phone}': Exemptions;
+    'GET /api/v1/dnc/files/progress/{id}': UploadProgress;
     'GET /api/v1/dnc/findings': Findings;
     'GET /api/v1/dnc/history': ListImportRecordsResponse;
     'GET /api/v1/dnc/history/{id}': ImportRecord;
@@ -328,6 +329,11 @@ declare namespace Api {
   interface Exemptions {
     exemptions: Array<Exemption>;
     phone_number: string;
+  }
+  interface UploadProgress {
+    done: number;
+    phase: string;
+    total: number;
   }
   interface Findings {
     findings: Array<Finding>;
@@ -854,6 +860,8 @@ declare namespace Api {
     name: string;
   }
   interface LeadList {
+    brand?: string;
+    campaign?: string;
     checked_at: string | null;
     confirmed: number;
     file_name: string;

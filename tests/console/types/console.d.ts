@@ -137,6 +137,12 @@ interface Shown<T> {
   busy: boolean;
 }
 
+interface UploadState {
+  /** The fraction of the file that has been sent. */
+  sent: number;
+  work?: Api.UploadProgress;
+}
+
 interface RequestOptions {
   /** Values for the names in braces of the route. */
   path?: Record<string, string | number>;
@@ -156,8 +162,8 @@ interface RequestOptions {
   readOnly?: boolean;
   /** The route takes an Idempotency-Key. */
   idempotent?: boolean;
-  /** Receives the fraction of `body` that has been sent. */
-  progress?: (fraction: number) => void;
+  /** Receives the progress of sending `body`, and then of the router's work on it. */
+  progress?: (state: UploadState) => void;
 }
 
 /** The fields of receipt.json that the console shows. The file is inside a zip, so OpenAPI does not describe it. */

@@ -102,9 +102,10 @@ pub fn run(args: ScrubArgs) -> crate::CommandFuture {
         let saved = saved_layouts(&client, PATIENCE).await?;
         let mut settings = args.settings(path, saved);
         crate::layout::ask(&settings.file_name, &mut input, &mut settings.read_options, Some(&client)).await?;
-        let receipt = scrub(settings, input, out, &client, &shutdown::on_signals()?).await?;
+        let ScrubOutcome { receipt, is_unchecked } =
+            scrub(settings, input, out, &client, &shutdown::on_signals()?).await?;
         summary::print_receipt(&receipt, out, args.client_args.output)?;
-        Ok(ExitCode::from(u8::from(receipt.numbers_unknown > 0)))
+        Ok(ExitCode::from(u8::from(receipt.numbers_unknown > 0 || is_unchecked)))
     })
 }
 
@@ -144,8 +145,20 @@ fn prepare_out_dir(out: &Path, input: &File, overwrite: bool) -> Result<()> {
     Ok(())
 }
 
+struct ScrubOutcome {
+    receipt: Receipt,
+    /// Whether it was marked as in use, but its first check failed.
+    is_unchecked: bool,
+}
+
 /// Scrubs one file into a directory that has no results yet.
-async fn scrub(scrub: Scrub, input: File, out: &Path, client: &Client, stop: &CancellationToken) -> Result<Receipt> {
+async fn scrub(
+    scrub: Scrub,
+    input: File,
+    out: &Path,
+    client: &Client,
+    stop: &CancellationToken,
+) -> Result<ScrubOutcome> {
     let (directory, is_in_use) = (out.to_owned(), scrub.keeps_clean_numbers);
     let (stop, checker) = (stop.clone(), Arc::new(RouterChecker::new(client, &scrub)));
     let work = move || {
@@ -160,7 +173,7 @@ async fn scrub(scrub: Scrub, input: File, out: &Path, client: &Client, stop: &Ca
     };
     let mut results: ScrubResults = tokio::task::spawn_blocking(work).await??;
     let record_scrub = async |receipt: &Receipt| crate::upload::record(client, receipt.to_record()).await;
-    let mut record = None;
+    let (mut record, mut is_unchecked) = (None, false);
     // This comes before the results, so that no dialer gets a list that dnc does not watch.
     if is_in_use && results.clean_numbers.as_ref().is_none_or(|clean| !clean.numbers().is_empty()) {
         let numbers = results.clean_numbers.take();
@@ -170,7 +183,7 @@ async fn scrub(scrub: Scrub, input: File, out: &Path, client: &Client, stop: &Ca
         let list = client.use_local_scrub(id, numbers.batches().map(Into::into).collect()).await;
         let list = list.user_context("failed to mark the scrub as in use")?;
         crate::output::note(crate::leads::describe(&list));
-        crate::leads::report_problems(&[list]);
+        is_unchecked = crate::leads::report_problems(&[list]);
     }
     let directory = out.to_owned();
     let published = tokio::task::spawn_blocking(move || results.publish(&directory)).await?;
@@ -183,7 +196,7 @@ async fn scrub(scrub: Scrub, input: File, out: &Path, client: &Client, stop: &Ca
     if !record.import_id.is_empty() {
         crate::output::note(format_args!("to see this receipt again: dnc imports show {}", record.import_id));
     }
-    Ok(receipt)
+    Ok(ScrubOutcome { receipt, is_unchecked })
 }
 
 impl ScrubArgs {

@@ -106,7 +106,7 @@ async fn process_file(
     let directory = out.join(format!("{time}-{}", &name[..name.floor_char_boundary(200)]));
     fs::create_dir(&directory).with_context(|| format!("cannot create {}", directory.display()))?;
     match super::scrub(settings, input, &directory, client, stop).await {
-        Ok(receipt) => summary::print_receipt(&receipt, &directory, args.client_args.output)?,
+        Ok(outcome) => summary::print_receipt(&outcome.receipt, &directory, args.client_args.output)?,
         Err(error)
             if matches!(
                 error.downcast_ref(),

@@ -22,14 +22,16 @@ const bar = (work, fraction, figure) =>
 /** @param {string} work */
 const waiting = (work) => row(html`<progress class="info" aria-label=${work}></progress>${work}…`);
 
-/** @param {{ files: File[], sent: number }} upload @param {string} work what the router does after the upload */
-export function progress({ files, sent }, work) {
+/** @type {(work: string, done: number, total: number) => unknown} */
+const share = (work, done, total) =>
+  total ? bar(work, done / total, `${Math.floor((100 * done) / total)}%`) : waiting(work);
+
+/** @param {{ files: File[], upload: UploadState }} sending @param {string} task what the router does after the upload */
+export function progress({ files, upload: { sent, work } }, task) {
   const size = files.reduce((sum, it) => sum + it.size, 0);
-  return sent < 1 ? bar('Uploading', sent, `${bytes(Math.round(size * sent))} of ${bytes(size)}`) : waiting(work);
+  if (sent < 1) return bar('Uploading', sent, `${bytes(Math.round(size * sent))} of ${bytes(size)}`);
+  return work ? share((work.phase !== 'reading' && PHASES[work.phase]) || task, work.done, work.total) : waiting(task);
 }
 
 /** @param {Api.RunningSync} running */
-export function syncProgress({ phase = '', done, total }) {
-  const work = PHASES[phase] ?? 'Loading the list';
-  return total ? bar(work, done / total, `${Math.floor((100 * done) / total)}%`) : waiting(work);
-}
+export const syncProgress = ({ phase = '', done, total }) => share(PHASES[phase] ?? 'Loading the list', done, total);

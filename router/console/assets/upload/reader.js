@@ -24,8 +24,8 @@ export class Reader {
   inspection;
   /** What the user must settle before the dry run. @type {Diagnostic | undefined} */
   problem;
-  /** The fraction of the current upload that has been sent. */
-  sent = 0;
+  /** @type {UploadState} */
+  upload = { sent: 0 };
   /** Whether the file's times need a time zone. */
   lacksZone = false;
   /** Whether the reading options are unfolded. They stay so for this file. */
@@ -106,7 +106,7 @@ export class Reader {
 
   /** The options of a request with the file and the choices. @param {Query} query @param {AbortSignal} [signal] @returns {RequestOptions} */
   request(query, signal) {
-    this.sent = 0;
+    this.upload = { sent: 0 };
     return {
       body: this.files[0],
       headers: { 'content-type': 'application/octet-stream' },
@@ -114,8 +114,8 @@ export class Reader {
       readOnly: Boolean(query.dry_run),
       seconds: 3600,
       signal,
-      progress: (fraction) => {
-        this.sent = fraction;
+      progress: (state) => {
+        this.upload = state;
         this.page.draw();
       },
     };

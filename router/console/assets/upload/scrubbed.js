@@ -13,11 +13,13 @@ export async function scrubbedBefore(file, signal) {
   if (!may('compliance:read') || !crypto.subtle || file.size > MAX_BYTES) return [];
   const digest = new Uint8Array(await crypto.subtle.digest('SHA-256', await file.arrayBuffer()));
   const sha256 = [...digest].map((byte) => byte.toString(16).padStart(2, '0')).join('');
-  const page = await call('GET /api/v1/dnc/history', { query: { kind: 'scrub', limit: 1000 }, signal }).catch(
-    () => null,
-  );
+  const query = { kind: 'scrub', limit: 1000 };
+  const page = await call('GET /api/v1/dnc/history', { query, signal }).catch(() => undefined);
   const scrub = page?.records.find((it) => it.sha256 === sha256);
-  if (!scrub) return [];
-  const message = `This is a lead file: it was scrubbed on ${dateOfTime(scrub.started_at)}. Import it only if all of these people asked not to be called.`;
+  if (page && !scrub) return [];
+  const finding = scrub
+    ? `This is a lead file: it was scrubbed on ${dateOfTime(scrub.started_at)}.`
+    : 'The history could not be read, so this may be a lead file.';
+  const message = `${finding} Import it only if all of these people asked not to be called.`;
   return [{ code: 'unspecified', level: 'warning', message, params: {} }];
 }

@@ -58,7 +58,8 @@ impl Service for ScrubApi {
         };
         vec![
             Box::pin(store.run_sweeper(context.cluster.clone(), context.stop.clone())),
-            Box::pin(lead_lists.run(context.clone())),
+            Box::pin(lead_lists.clone().run(context.clone())),
+            Box::pin(lead_lists.run_backups(context.clone())),
         ]
     }
 }

@@ -79,9 +79,13 @@ impl Upload {
         mut progress: impl FnMut(u64) + Send + 'static,
         pack: fn(ScrubResults, Option<File>, &std::path::Path) -> io::Result<T>,
     ) -> Result<ScrubOutput<T>> {
-        let Self { router, mut scrub, checker, file: SpooledFile { file, slot, .. }, recorder } = self;
-        let upload_bytes = file.metadata().map_err(upload::UploadError::Spool)?.len();
-        scrub.max_output_bytes = max_output_bytes(upload_bytes, router.settings.max_upload_bytes);
+        let Self { router, mut scrub, checker, file: upload, recorder } = self;
+        let SpooledFile { file, slot, progress: reporter, length, .. } = upload;
+        let mut progress = move |bytes| {
+            reporter.set("checking", bytes, length);
+            progress(bytes);
+        };
+        scrub.max_output_bytes = max_output_bytes(length, router.settings.max_upload_bytes);
         let (cancel, directory) = (router.stop.child_token(), router.settings.spool_dir.clone());
         let _cancel_on_drop = cancel.clone().drop_guard();
         let (results, directory, slot) = run_blocking(move || {

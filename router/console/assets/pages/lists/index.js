@@ -93,7 +93,7 @@ export default function lists(page) {
     if (!json.name) throw new Failure('Enter a name with letters or digits.');
     await call('POST /api/v1/dnc/registries', { json, seconds: 60 });
     wanted = json.name;
-    return `Added the ${listName({ ...json, registry: json.name })}. Upload its file below.`;
+    return `Added the ${listName({ registry: json.name })}. Upload its file below.`;
   }
 
   const addState = () =>

@@ -148,8 +148,8 @@ export default function load(page, list, changed) {
   /** Shown instead of the preview's error. @type {import('./states.js').AreaProposal | undefined} */
   let proposal;
 
-  /** The upload of the load itself. @type {{ files: File[], sent: number }} */
-  let upload = { files: [], sent: 0 };
+  /** The upload of the load itself. @type {{ files: File[], upload: UploadState }} */
+  let sending = { files: [], upload: { sent: 0 } };
 
   const input = (/** @type {string} */ name) => /** @type {HTMLInputElement} */ (element.elements.namedItem(name));
 
@@ -203,10 +203,10 @@ export default function load(page, list, changed) {
   });
   const { preview } = reader;
   const loading = page.task(async (_, /** @type {Load} */ load, /** @type {Query} */ more) => {
-    upload = { files: load.files, sent: 0 };
-    /** @param {number} fraction */
-    function onProgress(fraction) {
-      upload.sent = fraction;
+    sending = { files: load.files, upload: { sent: 0 } };
+    /** @param {UploadState} state */
+    function onProgress(state) {
+      sending.upload = state;
       page.draw();
     }
     const it = await send(load, more, { progress: onProgress })
@@ -333,7 +333,7 @@ export default function load(page, list, changed) {
     )}</div>`,
     previewed(),
     loading.busy
-      ? html`<div role="status">${progress(upload, 'Loading the list')}</div>`
+      ? html`<div role="status">${progress(sending, 'Loading the list')}</div>`
       : outcome(loading, (it) => it),
   ];
 }

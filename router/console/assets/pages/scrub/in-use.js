@@ -146,7 +146,12 @@ export default function inUse(page) {
         may('dnc:write') ? button('Stop using', () => end(it), nameOf(it)) : '',
       );
     return table('Lead lists in use', lists, {
-      File: (it) => [html`<b>${nameOf(it)}</b>`, hint(`In use since ${dateOfTime(it.in_use_since)}`)],
+      File: (it) => [
+        html`<b>${nameOf(it)}</b>`,
+        hint(it.brand && `Brand: ${it.brand}`),
+        hint(it.campaign && `Campaign: ${it.campaign}`),
+        hint(`In use since ${dateOfTime(it.in_use_since)}`),
+      ],
       Checked: (it) =>
         it.state === 'current'
           ? time(it.checked_at)

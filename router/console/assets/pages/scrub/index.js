@@ -40,13 +40,13 @@ const MODES = [
   ['annotate', 'Add verdict columns'],
 ];
 
-/** Whether the router has stored a scrub's results. @param {ScrubReceipt} receipt @param {AbortSignal} signal */
+/** Whether the router has stored a scrub's results; `undefined` if it does not say. @param {ScrubReceipt} receipt @param {AbortSignal} signal */
 async function isStored(receipt, signal) {
   if (!may('compliance:read') || notesOf(receipt).some((it) => is(it, 'results_not_kept'))) return false;
   const latest = await call('GET /api/v1/dnc/history', { query: { kind: 'scrub', limit: 25 }, signal }).catch(
-    () => null,
+    () => undefined,
   );
-  return Boolean(latest?.records.some((it) => it.sha256 === receipt.input.sha256 && it.source === STORED_SOURCE));
+  return latest?.records.some((it) => it.sha256 === receipt.input.sha256 && it.source === STORED_SOURCE);
 }
 
 /** @param {Page} page */
@@ -143,7 +143,7 @@ export default function scrub(page) {
     const content = summary(value, {
       main: [
         contents.filter(isMain).map(downloadOf),
-        value.isStored && receipt.rows.clean ? inUse.button(receipt.scrub_id) : '',
+        value.isStored !== false && receipt.rows.clean ? inUse.button(receipt.scrub_id) : '',
       ],
       outcome: [outcome(saving, plain), inUse.view()],
       more: [

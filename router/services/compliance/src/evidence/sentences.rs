@@ -182,7 +182,8 @@ impl SentenceWriter<'_> {
             };
             let dated = if list_date.is_empty() { String::new() } else { format!(", dated {list_date},") };
             format!(
-                "The list \"{registry}\" in version {version}{dated} {} the number.{source}",
+                "The {} in version {version}{dated} {} the number.{source}",
+                dnc_core::registry::list_title(registry),
                 if *listed { "had" } else { "did not have" }
             )
         };

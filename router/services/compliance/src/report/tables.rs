@@ -203,7 +203,7 @@ fn list_rows(audit: &v1::AuditReport) -> Vec<Vec<String>> {
         };
         let age = audit.list_ages.iter().filter(|list| list.registry == *name).map(|list| list.age_days).max();
         let age = age.map_or("not used".into(), |days| format!("{days} {}", if days == 1 { "day" } else { "days" }));
-        vec![name.clone(), updates(&["done"]), updates(&["failed", "held"]), age]
+        vec![dnc_core::registry::list_title(name), updates(&["done"]), updates(&["failed", "held"]), age]
     };
     BTreeSet::from_iter(names).into_iter().map(row).collect()
 }

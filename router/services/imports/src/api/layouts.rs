@@ -28,6 +28,15 @@ impl ImportsApi {
         Ok(inspect(file).await?)
     }
 
+    pub(crate) async fn get_upload_progress(
+        &self,
+        call: &Call,
+        _: TenantId,
+        request: v1::GetUploadProgressRequest,
+    ) -> Result<v1::UploadProgress> {
+        Ok(call.uploads.progress(&call.principal()?, &request.id))
+    }
+
     pub(crate) async fn list_layouts(
         &self,
         call: &Call,

@@ -50,7 +50,7 @@ use self::due::DueAction;
 pub use self::error::Error;
 use self::lease::HeldLease;
 use self::progress::ProgressHandle;
-pub use self::progress::SyncProgress;
+pub use self::progress::{SyncPhase, SyncProgress};
 use self::run::{SyncResult, SyncRun};
 use crate::import::Imports;
 use crate::options::Options;

@@ -87,7 +87,7 @@ pub fn all(inputs: &FindingInputs<'_>, tenant: Option<TenantId>) -> Vec<Finding>
 
 /// The list's title in a sentence.
 pub fn list_title(registry: &Registry) -> String {
-    format!("the {}", registry.title())
+    format!("the {}", dnc_core::registry::list_title(&registry.name))
 }
 
 /// The name of a state or of the US, from its code. Any other text is unchanged.

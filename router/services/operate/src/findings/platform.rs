@@ -70,7 +70,7 @@ fn undecided_list(catalog: &Catalog, registry: &Registry) -> Option<Finding> {
     let ((count, names), name) = (open_tenants(catalog, is_undecided)?, &registry.name);
     let message = format!(
         "calls to numbers on the {} are blocked for {names}, which neither subscribed to it nor declined it",
-        registry.title()
+        dnc_core::registry::list_title(&registry.name)
     );
     let fix = format!(
         "subscribe every tenant: dnc tenant update --all --subscribe {name}=all; or use --declines {name} for a tenant"

@@ -9,7 +9,7 @@ use dnc_proto::v1;
 use dnc_scrub::CleanNumbers;
 
 use super::checks::recheck_settings;
-use super::index::{Fault, ListEntry};
+use super::index::{Fault, ListEntry, ListScope};
 use super::{LeadListError, LeadLists, Turn};
 use crate::checker::PipelineChecker;
 use crate::store::StoreError;
@@ -81,6 +81,7 @@ impl Turn<'_> {
         let attempt = || async {
             let mut transaction = self.begin().await?;
             let mut list = ListEntry::new(scrub.id, &scrub.details.file_name, &scrub.details.sha256, count, now_ms());
+            list.scope = ListScope::new(&numbers.brand, &numbers.campaign);
             transaction.index.check_capacity(&list)?;
             // An erasure that starts after this makes the commit fail, or finds the list.
             if self.lists.store.generation(tenant).await? != generation {

@@ -31,8 +31,9 @@ impl ErasableFiles for LeadLists {
             let number = PhoneNumber::parse(&response.phone_number).map_err(|_| LeadListError::Corrupt)?.to_u64();
             let turn = self.turn(tenant).await?;
             // People often opt out in the same request, and the dialer must still learn of that.
-            let is_checked = call.pipeline.admit_recheck(tenant).is_ok();
-            let failures = if is_checked { turn.refresh(&call.pipeline, None).await? } else { Vec::new() };
+            let snapshot = self.cluster.snapshot();
+            let is_suspended = snapshot.catalog.tenants.get(&tenant).is_some_and(|it| it.options.suspended.is_some());
+            let failures = if is_suspended { Vec::new() } else { turn.refresh(&call.pipeline, None).await? };
             if let Some(failure) = failures.into_iter().find(|failure| failure.fault() != Fault::Lost) {
                 return Err(failure.error);
             }

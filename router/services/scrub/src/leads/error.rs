@@ -37,7 +37,7 @@ pub enum LeadListError {
     )]
     #[failure(kind = Precondition, code = "too_many_lead_lists")]
     Full,
-    /// Reference: The stored numbers of a lead list are gone, as after a restore; scrub its leads again, replace them in
+    /// Reference: The stored numbers of a lead list are gone; scrub its leads again, replace them in
     /// the dialer with the new clean file, and end the old list.
     #[error(
         "the stored numbers of a lead list are gone; scrub its leads again, replace them in your dialer with the new clean \

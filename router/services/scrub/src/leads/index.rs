@@ -12,6 +12,7 @@ use super::LeadListError;
 pub const MAX_LISTS: usize = 100;
 pub const MAX_NUMBERS: u64 = 5_000_000;
 const MAX_NAME_BYTES: usize = 160;
+const MAX_SCOPE_BYTES: usize = 48;
 const MAX_PROBLEM_BYTES: usize = 200;
 const MAX_DOWNLOADS: usize = 100;
 /// How long a recheck that failed, or that another router may still run, is not started again.
@@ -39,6 +40,8 @@ pub struct ListEntry {
     pub id: RequestId,
     pub file_name: String,
     pub sha256: String,
+    #[serde(default)]
+    pub scope: ListScope,
     pub since_ms: u64,
     pub numbers_file: String,
     pub counts: ListCounts,
@@ -46,6 +49,13 @@ pub struct ListEntry {
     /// When a recheck started that has not succeeded.
     pub attempt_ms: Option<u64>,
     pub fault: Option<Fault>,
+}
+
+/// What a list was scrubbed for, shortened for display. Its checks use the facts in its file.
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct ListScope {
+    brand: String,
+    campaign: String,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
@@ -94,12 +104,19 @@ impl Fault {
     }
 }
 
+impl ListScope {
+    pub fn new(brand: &str, campaign: &str) -> Self {
+        Self { brand: shortened(brand, MAX_SCOPE_BYTES), campaign: shortened(campaign, MAX_SCOPE_BYTES) }
+    }
+}
+
 impl ListEntry {
     pub fn new(id: RequestId, file_name: &str, sha256: &str, numbers: u64, now_ms: u64) -> Self {
         Self {
             id,
             file_name: shortened(file_name, MAX_NAME_BYTES),
             sha256: sha256.into(),
+            scope: ListScope::default(),
             since_ms: now_ms,
             numbers_file: String::new(),
             counts: ListCounts { numbers, ..ListCounts::default() },
@@ -147,6 +164,8 @@ impl ListEntry {
             newly_blocked,
             confirmed,
             unknown,
+            brand: self.scope.brand.clone(),
+            campaign: self.scope.campaign.clone(),
         }
     }
 }
@@ -252,6 +271,7 @@ mod tests {
             counts: ListCounts { numbers: max, newly_blocked: max, confirmed: max, unknown: max },
             last_check: Some(CompletedCheck { at_ms: max, valid_until_ms: Some(max), inputs: max }),
             fault: Some(Fault::failed(&text)),
+            scope: ListScope::new(&text, &text),
             ..ListEntry::new(RequestId(u128::MAX), &text, &text[..64], max, max)
         };
         let mut index = Index { last_block_ms: max, ..Index::default() };

@@ -6,10 +6,12 @@
 //! | `transaction` | reads and replaces both |
 //! | `checks` | the *recheck* of all numbers, and the *refresh* that finds opt-outs in between |
 //! | `schedule` | the periodic task |
+//! | `backup` | copies the files of `dnc server` to its backup location |
 //! | `changes`, `download`, `erase` | the operations |
 //! | `api` | gRPC and REST |
 
 mod api;
+mod backup;
 mod changes;
 mod checks;
 mod download;

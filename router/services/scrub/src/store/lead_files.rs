@@ -25,10 +25,41 @@ impl ResultStore {
 
     pub(crate) async fn read_lead_file(&self, tenant: TenantId, name: &str) -> Result<Option<Vec<u8>>, StoreError> {
         let path = format!("leads/{tenant}/{name}");
-        let Some(sealed) = self.storage.read(&path).await? else { return Ok(None) };
+        let Some(sealed) = self.read_or_restore(&path).await? else { return Ok(None) };
         let mut decryptor = Decryptor::new(self.keys.clone(), path);
         let decrypt = move || Some([decryptor.decrypt(&sealed).ok()?, decryptor.finish().ok()?].concat());
         run_blocking(decrypt).await?.map(Some).ok_or(StoreError::Key)
+    }
+
+    async fn read_or_restore(&self, path: &str) -> Result<Option<Vec<u8>>, StoreError> {
+        let own = self.storage.read(path).await?;
+        let Some(backup) = self.backup.as_ref().filter(|_| own.is_none()) else { return Ok(own) };
+        let copy = backup.read(path).await?;
+        if let Some(sealed) = &copy {
+            self.storage.write(path, sealed.clone()).await?;
+        }
+        Ok(copy)
+    }
+
+    pub(crate) fn has_backup(&self) -> bool {
+        self.backup.is_some()
+    }
+
+    /// Copies the files in `names` that the backup lacks, and then deletes its others.
+    pub(crate) async fn back_up_lead_files(&self, tenant: TenantId, names: &[String]) -> Result<(), StoreError> {
+        let Some(backup) = &self.backup else { return Ok(()) };
+        let copies = backup.list(&format!("leads/{tenant}")).await?;
+        for name in names.iter().filter(|name| !copies.contains(name)) {
+            let path = format!("leads/{tenant}/{name}");
+            // A missing file is lost, which the list's check reports, or was just replaced, which the next call sees.
+            if let Some(sealed) = self.storage.read(&path).await? {
+                backup.write(&path, sealed).await?;
+            }
+        }
+        for name in copies.iter().filter(|name| !names.contains(name)) {
+            backup.delete(&format!("leads/{tenant}/{name}")).await?;
+        }
+        Ok(())
     }
 
     /// Deletes the garbage, given a version of the index and the files that it refers to.

@@ -44,6 +44,8 @@ pub type Chunks = BoxStream<'static, Result<Vec<u8>, StoreError>>;
 #[derive(Clone)]
 pub struct ResultStore {
     storage: ArchiveStorage,
+    /// Has a copy of the files of lead lists.
+    backup: Option<ArchiveStorage>,
     keys: Keyring,
     keep_ms: u64,
     max_tenant_bytes: u64,
@@ -93,7 +95,9 @@ impl ResultStore {
         }
         let storage = ArchiveStorage::from_url("scrub_results.location", &options.location, remote)?;
         let keep_ms = options.keep_days.saturating_mul(dnc_clock::DAY_MS);
-        Ok(Some(Self { storage, keys, keep_ms, max_tenant_bytes: options.max_tenant_bytes }))
+        let open_backup = |url: &String| ArchiveStorage::from_url("backup.place", url, remote);
+        let backup = options.backup_location.as_ref().map(open_backup).transpose()?;
+        Ok(Some(Self { storage, backup, keys, keep_ms, max_tenant_bytes: options.max_tenant_bytes }))
     }
 
     pub(crate) async fn generation(&self, tenant: TenantId) -> Result<String, StoreError> {

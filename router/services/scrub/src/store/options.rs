@@ -17,11 +17,20 @@ pub struct ScrubResultOptions {
     pub keep_days: u64,
     /// Maximum size of one tenant's results, in bytes. Beyond it, new results are not kept.
     pub max_tenant_bytes: u64,
+    /// Where `dnc server` keeps a copy of the lead lists in use. It is not a setting.
+    #[serde(skip)]
+    pub backup_location: Option<String>,
 }
 
 impl Default for ScrubResultOptions {
     fn default() -> Self {
-        Self { location: String::new(), key_file: PathBuf::new(), keep_days: 30, max_tenant_bytes: 10 << 30 }
+        Self {
+            location: String::new(),
+            key_file: PathBuf::new(),
+            keep_days: 30,
+            max_tenant_bytes: 10 << 30,
+            backup_location: None,
+        }
     }
 }
 

@@ -7,6 +7,8 @@ use axum::body::Body;
 use axum::extract::multipart::{Field, Multipart, MultipartError};
 use axum::extract::{FromRequest, Request, State};
 use axum::http::{HeaderMap, header};
+use dnc_api::Call;
+use dnc_api::progress::ProgressReporter;
 use dnc_api::rest::{AreaText, NameText, Params, Problem};
 use dnc_cluster::actor;
 use dnc_proto::v1;
@@ -25,9 +27,11 @@ use utoipa_axum::routes;
 
 use crate::ListsApi;
 use crate::import::{MAX_CHUNK_BYTES, Progress};
+use crate::sync::SyncPhase;
 
 /// How many body chunks can be queued for the spool file.
 const MAX_QUEUED_CHUNKS: usize = 4;
+const MAX_QUEUED_EVENTS: usize = 8;
 
 pub fn routes() -> OpenApiRouter<Arc<ListsApi>> {
     OpenApiRouter::new().routes(routes!(import))
@@ -161,6 +165,7 @@ enum ForwardError {
 )]
 pub async fn import(
     State(api): State<Arc<ListsApi>>,
+    call: Call,
     Params(params): Params<ImportParams>,
     request: Request,
 ) -> Result<Json<v1::ImportResult>, Problem> {
@@ -182,8 +187,9 @@ pub async fn import(
     let slot = api.imports.try_acquire_slot().map_err(|error| Problem::from_failure(&error))?;
     let (parts, receiver) = mpsc::channel(MAX_QUEUED_CHUNKS);
     // The import runs in its own task so that it can clean up after a client disconnect, which it detects when
-    // `_events` is dropped.
-    let (sender, _events) = mpsc::channel(1);
+    // `events` is dropped.
+    let (sender, mut events) = mpsc::channel(MAX_QUEUED_EVENTS);
+    let reporter = call.uploads.register(&call).map_err(dnc_api::rest::parameter_problem)?;
     let imports = api.imports.clone();
     let task = async move { imports.run(slot, ReceiverStream::new(receiver), Progress::new(sender)).await };
     let task = tokio::spawn(actor::inherit(task).in_current_span());
@@ -196,6 +202,7 @@ pub async fn import(
             let _ = parts.send(Err(Status::cancelled(error))).await;
         }
         drop(parts);
+        report_progress(&mut events, &reporter).await;
     };
     tokio::pin!(task, forward);
     let outcome = tokio::select! {
@@ -206,6 +213,15 @@ pub async fn import(
     let outcome = outcome.map_err(|_| Problem::from_failure(&crate::import::Error::Unexpected))?;
     let result = outcome.map_err(crate::api::import_error).map_err(dnc_api::rest::parameter_problem)?;
     Ok(Json(v1::ImportResult { notes: dnc_api::rest::notes(&result.diagnostics), ..result }))
+}
+
+/// Returns when the import has ended.
+async fn report_progress(events: &mut mpsc::Receiver<Result<v1::ImportEvent, Status>>, reporter: &ProgressReporter) {
+    while let Some(event) = events.recv().await {
+        if let Ok(v1::ImportEvent { event: Some(v1::import_event::Event::Progress(progress)) }) = event {
+            reporter.set(SyncPhase::Importing(progress.phase()).as_str(), progress.done, progress.total);
+        }
+    }
 }
 
 /// Forwards the request body as a single file.
