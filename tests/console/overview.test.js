@@ -85,7 +85,10 @@ test('brands and Tenants appear once they are used', '#/scrub/paste', async (tab
   await go(tab, 'Report');
   await press(tab, 'Company');
   await tab.getByRole('dialog').getByText('More options').click();
-  await answer(tab, 'Save', { 'Company name': 'Acme', 'Add brands': 'Harbor Solar; Acme, Inc.' });
+  await answer(tab, 'Save', {
+    'Company name': 'Acme',
+    'Add brands, separated by semicolons': 'Harbor Solar; Acme, Inc.',
+  });
   await sees(tab, 'Saved the company');
   await go(tab, 'Scrub leads');
   await openTab(tab, 'Pasted numbers');

@@ -76,7 +76,7 @@ def test_a_restore_on_a_new_disk_keeps_the_lists_and_their_confirmations(server,
     token, starts = server.setup_token(), server.starts()
     server.api("POST", "/setup", {"token": token, "recovery_file": recovery_file})
     server.wait_for_start(starts)
-    wait_for("the server is restored", lambda: server.api("POST", "/setup", {"token": token})["state"] == "done")
+    wait_for("the server is restored", lambda: server.api("POST", "/setup", {"token": token})["state"] != "restoring")
     server.api("POST", "/cluster/backups/take-over")
     opt_out(server, THIRD)
     assert download(server, tmp_path, "blocked") == [SECOND, THIRD]

@@ -94,12 +94,15 @@ function upload(method, url, headers, body, signal, progress) {
     xhr.upload.onload = async () => {
       const [path, isRunning] = [{ id: headers.get('x-request-id') ?? '' }, () => xhr.readyState !== xhr.DONE];
       progress({ sent: 1 });
-      for (;;) {
+      for (let [pass, last] = [1, 0]; ;) {
         await new Promise((resume) => setTimeout(resume, PROGRESS_INTERVAL_MS));
         if (!isRunning()) return;
         // Another router may respond, or none. The upload's own response reports any failure.
         const work = await call('GET /api/v1/dnc/files/progress/{id}', { path, signal }).catch(() => undefined);
-        if (work?.phase && isRunning()) progress({ sent: 1, work });
+        if (!work?.phase || !isRunning()) continue;
+        if (work.phase === 'reading' && work.done < last) pass += 1;
+        last = work.done;
+        progress({ sent: 1, work, pass });
       }
     };
     xhr.onload = () => resolve(new Response(xhr.response?.size ? xhr.response : null, { status: xhr.status }));

@@ -28,7 +28,8 @@ export async function usesBrands(signal) {
 export const brandField = (label, hint) => (session.usesBrands ? field(label, 'brand', { hint }) : '');
 
 /** Declares more brands. A name can have a comma. */
-export const newBrandsField = () => field('Add brands', 'brands', { hint: 'Harbor Solar; Acme Roofing' });
+export const newBrandsField = () =>
+  field('Add brands, separated by semicolons', 'brands', { hint: 'Harbor Solar; Acme Roofing' });
 
 /** The setting for `saveCompany`. @param {Fields} fields */
 export function newBrands({ brands }) {

@@ -54,7 +54,8 @@ export function navigation(tenants, actions) {
     it.views[0].path !== '#/start' || session.needsSetup || it.title === current;
   const group = (/** @type {[string, Entry[]]} */ [name, entries]) => [
     name && html`<p>${name}</p>`,
-    entries.filter(isListed).map(link),
+    // A hidden entry keeps its slot, so that no link that is being clicked or has the focus becomes another.
+    entries.map((it) => (isListed(it) ? link(it) : '')),
   ];
   return html`<div class="brand"><img src="/console/icon.svg" alt="" /><b>dnc</b>${manualLink('Manual', 'manager')}</div>
     <button class="menu" type="button" aria-expanded="false"

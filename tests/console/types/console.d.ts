@@ -141,6 +141,8 @@ interface UploadState {
   /** The fraction of the file that has been sent. */
   sent: number;
   work?: Api.UploadProgress;
+  /** How often the router was seen to start reading the file. */
+  pass?: number;
 }
 
 interface RequestOptions {

@@ -11,7 +11,7 @@ import { advised, explainedInGrid, GRID_ADVICE } from './advice.js';
 import { dispositions } from './dispositions.js';
 import { achieved, actionOf, doubt, expected, NOUNS } from './effect.js';
 import { layoutUsed } from './layouts.js';
-import { filePreview, remark } from './preview.js';
+import { filePreview, progress, remark } from './preview.js';
 import { Reader } from './reader.js';
 
 /** The notes that the effect and the table of rows do not repeat. @param {Api.UploadResult} result */
@@ -88,6 +88,15 @@ export function importer(page, { kind, accepts, fields, send, next, hasOwnFormat
   }
 
   /** @param {Api.UploadResult} it */
+  const action = (it) =>
+    importing.busy
+      ? progress(reader, 'Applying the file')
+      : row(
+          primary(actionOf(kind), () => start(it)),
+          hint('Nothing has changed yet.'),
+        );
+
+  /** @param {Api.UploadResult} it */
   function previewed(it) {
     const isRefused = kind === 'exemptions' && it.rejected && !valuesOf(element).partial;
     return [
@@ -105,12 +114,7 @@ export function importer(page, { kind, accepts, fields, send, next, hasOwnFormat
       ),
       meanings.view(),
       badRows(it),
-      isRefused
-        ? ''
-        : row(
-            primary(actionOf(kind), () => start(it)),
-            hint('Nothing has changed yet.'),
-          ),
+      isRefused ? '' : action(it),
     ];
   }
   const preview = filePreview(page, reader, previewed, askForDate);

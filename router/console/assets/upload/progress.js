@@ -27,10 +27,13 @@ const share = (work, done, total) =>
   total ? bar(work, done / total, `${Math.floor((100 * done) / total)}%`) : waiting(work);
 
 /** @param {{ files: File[], upload: UploadState }} sending @param {string} task what the router does after the upload */
-export function progress({ files, upload: { sent, work } }, task) {
+export function progress({ files, upload: { sent, work, pass = 1 } }, task) {
   const size = files.reduce((sum, it) => sum + it.size, 0);
   if (sent < 1) return bar('Uploading', sent, `${bytes(Math.round(size * sent))} of ${bytes(size)}`);
-  return work ? share((work.phase !== 'reading' && PHASES[work.phase]) || task, work.done, work.total) : waiting(task);
+  if (!work) return waiting(task);
+  if (work.phase === 'checking' && work.done >= work.total) return waiting('Preparing the results');
+  const reading = pass > 1 ? `${task} (pass ${pass})` : task;
+  return share(work.phase === 'reading' ? reading : (PHASES[work.phase] ?? task), work.done, work.total);
 }
 
 /** @param {Api.RunningSync} running */

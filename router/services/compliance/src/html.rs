@@ -54,7 +54,7 @@ pub fn describe_reason(name: &str) -> &str {
         "litigation_list" => "it was on a litigator list",
         "matched_suppression_rule" => "it matched one of the company's blocking rules",
         "state_dnc_registry" => "it was on a state DNC list",
-        "federal_dnc_registry" => "it was on the national DNC list",
+        "federal_dnc_registry" => "it was on the National DNC list",
         "wireless_list" => "it was on a wireless list",
         "partner_list" => "it was on a partner's list",
         "not_covered" => "no current subscription or list covered its area code",

@@ -32,6 +32,13 @@ const MAX_DOWNLOADS_SHOWN = 3;
 /** @type {Record<string, string>} */
 const STATES = { overdue: 'Overdue', failed: 'Check failed', lost: 'Numbers lost' };
 
+/** Longer than the first check of the largest list. */
+const FIRST_CHECK_MS = 30 * 60_000;
+
+/** @param {Api.LeadList} it */
+const isStarting = (it) =>
+  it.state === 'overdue' && !it.checked_at && Date.now() - Date.parse(it.in_use_since) < FIRST_CHECK_MS;
+const toneOf = (/** @type {Api.LeadList} */ it) => (isStarting(it) ? '' : it.state === 'overdue' ? 'warn' : 'bad');
 const fileName = (/** @type {string | null} */ id) => `newly-blocked-${id}.csv`;
 const nameOf = (/** @type {Api.LeadList} */ it) => it.file_name || 'an unnamed file';
 
@@ -109,9 +116,7 @@ export default function inUse(page) {
           'The files cover all lists. If your dialer keeps brands apart, download each list below.',
       ),
       change.view(),
-      late.map((it) =>
-        note(it.state === 'overdue' ? 'warn' : 'bad', html`<b>${nameOf(it)}:</b> ${sentence(it.problem ?? '')}`),
-      ),
+      late.map((it) => note(toneOf(it), html`<b>${nameOf(it)}:</b> ${sentence(it.problem ?? '')}`)),
       downloads.length
         ? html`<ul class="facts">${downloads.slice(0, MAX_DOWNLOADS_SHOWN).map((it) => unconfirmed(it, lists))}</ul>`
         : '',
@@ -130,7 +135,7 @@ export default function inUse(page) {
       `Pause ${some(unknown, 'other number')} for now`,
       button('Download the numbers to pause', () => downloadUnknown()),
       hint(
-        "A DNC list has expired, or a consent, state or attempt rule applies. That can change, so do not add them to your dialer's DNC list.",
+        "A DNC list has expired, a restore is not confirmed, or a consent, state or attempt rule applies. That can change, so do not add them to your dialer's DNC list.",
       ),
     );
 
@@ -155,7 +160,7 @@ export default function inUse(page) {
       Checked: (it) =>
         it.state === 'current'
           ? time(it.checked_at)
-          : badge(it.state === 'overdue' ? 'warn' : 'bad', STATES[it.state] ?? it.state),
+          : badge(toneOf(it), isStarting(it) ? 'Checking' : (STATES[it.state] ?? it.state)),
       Numbers: (it) => count(it.numbers),
       'Newly blocked': (it) =>
         figure(it.newly_blocked, () => downloadBlocked(it.id), `the newly blocked numbers of ${nameOf(it)}`),

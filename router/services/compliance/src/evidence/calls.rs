@@ -140,7 +140,7 @@ fn call_box(dossier: &Dossier, assessed: &AssessedCall, writer: &SentenceWriter<
     };
     let mut lines = Vec::from_iter(conclusion.into_iter().chain(verdict));
     lines.extend(result.is_covered_by_scrub.then(|| {
-        "The number joined the national DNC list after its scrub, which was still valid: 16 CFR 310.4(b)(3)(iv).".into()
+        "The number joined the National DNC list after its scrub, which was still valid: 16 CFR 310.4(b)(3)(iv).".into()
     }));
     lines.extend(assessed.proposal.map(|proposal| {
         format!("In the call's favor, {} (record {}).", Proposal::explanation(proposal.as_str()), proposal.record())

@@ -12,6 +12,8 @@ use super::{Finding, FindingInputs, format_days};
 
 /// Longer than a long weekend.
 const MAX_WAIT_DAYS: u64 = 4;
+/// Longer than the first check of the largest list.
+const FIRST_CHECK_MS: u64 = 30 * 60_000;
 
 pub fn all(inputs: &FindingInputs<'_>) -> Vec<Finding> {
     let of_tenant = |(tenant, lists): &(TenantId, Option<v1::LeadLists>)| {
@@ -26,10 +28,14 @@ pub fn all(inputs: &FindingInputs<'_>) -> Vec<Finding> {
 
 /// `lists` is `None` if they could not be read.
 fn unchecked(inputs: &FindingInputs<'_>, lists: Option<&v1::LeadLists>) -> Option<Finding> {
+    let mut severity = Warning;
     let message = match lists {
         None => "it is not known whether the lead lists in use were checked".to_owned(),
         Some(lists) => {
             let mut late = lists.lists.iter().filter(|list| list.state != "current");
+            if late.clone().all(|list| is_starting(list, inputs.now_ms)) {
+                severity = Info;
+            }
             let (first, others) = (late.next()?, late.count());
             let name = masked(&first.file_name, inputs.catalog.log_key());
             let more = if others > 0 { format!(" and {others} more") } else { String::new() };
@@ -37,7 +43,13 @@ fn unchecked(inputs: &FindingInputs<'_>, lists: Option<&v1::LeadLists>) -> Optio
         }
     };
     // Reference: The check of a lead list in use has failed or is overdue, so its dialer may call blocked numbers.
-    Some(Finding::new(Warning, reason!("lead_list_unchecked"), message, "see each list's problem: dnc leads list"))
+    Some(Finding::new(severity, reason!("lead_list_unchecked"), message, "see each list's problem: dnc leads list"))
+}
+
+/// Whether a list's first check is probably still running.
+fn is_starting(list: &v1::LeadList, now_ms: u64) -> bool {
+    let is_recent = |since: jiff::Timestamp| now_ms.abs_diff(since.as_millisecond().unsigned_abs()) < FIRST_CHECK_MS;
+    list.state == "overdue" && list.checked_at.is_empty() && list.in_use_since.parse().is_ok_and(is_recent)
 }
 
 fn newly_blocked(lists: &v1::LeadLists, now_ms: u64) -> Option<Finding> {
@@ -71,7 +83,7 @@ fn to_pause(lists: &v1::LeadLists) -> Option<Finding> {
         // Reference: Numbers of the lead lists in use are UNKNOWN; pause them in the dialer.
         reason!("leads_to_pause", count),
         format!(
-            "pause {numbers} in your dialer: an expired list, or a consent, state or attempt rule, forbids calls for now"
+            "pause {numbers} in your dialer: an expired list, an unconfirmed restore, or a consent, state or attempt rule forbids calls for now"
         ),
         "download them: dnc leads unknown FILE",
     ))
@@ -80,6 +92,14 @@ fn to_pause(lists: &v1::LeadLists) -> Option<Finding> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_first_check_is_late_only_after_half_an_hour() {
+        let list =
+            v1::LeadList { state: "overdue".into(), in_use_since: dnc_clock::format_rfc3339(0), ..Default::default() };
+        assert_eq!([1, FIRST_CHECK_MS].map(|now_ms| is_starting(&list, now_ms)), [true, false]);
+        assert!(!is_starting(&v1::LeadList { state: "failed".into(), ..list }, 1));
+    }
 
     #[test]
     fn blocked_numbers_become_a_warning_after_a_long_weekend() {

@@ -8,8 +8,13 @@ use super::*;
 async fn results_are_served_to_their_tenant_until_they_expire_or_are_erased() {
     let (directory, tenant) = (tempfile::tempdir().expect("a directory"), TenantId(1));
     let keys = Keyring::from_text(&"07".repeat(32)).expect("a key");
-    let store =
-        ResultStore { storage: ArchiveStorage::local(directory.path()), keys, keep_ms: 1, max_tenant_bytes: 999 };
+    let store = ResultStore {
+        backup: None,
+        storage: ArchiveStorage::local(directory.path()),
+        keys,
+        keep_ms: 1,
+        max_tenant_bytes: 999,
+    };
     let zip = || {
         let mut file = tempfile::tempfile().expect("a file");
         file.write_all(b"leads").expect("written");
