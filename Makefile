@@ -32,7 +32,7 @@ SEED ?= 1
 MINUTES ?= 1
 SEEDS ?= 3
 
-.PHONY: help setup setup-ci areas debug build-tests build dist tools pgo demo test check test-cluster test-client-mocks test-first-run test-ftc lint-workflows test-upgrade test-upgrade-offline api-test client-test clients test-clients test-hours test-year test-server test-integrations test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare bench-scrub flame instructions soak sim chaos chaos-smoke chaos-mutants fuzz nightly ci
+.PHONY: help setup setup-ci areas debug build-tests build dist tools pgo demo test check test-cluster test-generated-clients test-client-mocks test-first-run test-ftc lint-workflows test-upgrade test-upgrade-offline api-test client-test clients test-clients test-hours test-year test-server test-integrations test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare bench-scrub flame instructions soak sim chaos chaos-smoke chaos-mutants fuzz nightly ci
 
 help:        ## list the targets
 	@grep -E '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/:.*## +/\t/' | expand -t 22
@@ -64,7 +64,7 @@ tools: setup ## build dnc and the test tools: dnc-bench, dnc-chaos, dnc-sim
 pgo: tools   ## build a faster binary with profile-guided optimization; pass it to other targets as DNC=PATH
 	tools/pgo.sh
 
-demo: $(BUILD_TESTED) ## start a cluster, load the sample lists and check some numbers; runs until Ctrl-C
+demo: $(BUILD_TESTED) ## start a cluster, load the sample lists and check some numbers. KEEP=1 keeps it running
 	DNC=$(TESTED) tools/demo.sh
 
 # $(call run_tests,NEXTEST ARGUMENTS,CARGO TEST ARGUMENTS)
@@ -108,6 +108,10 @@ clients:     ## lint and build the Python and Node clients, into clients/ in the
 test-clients: $(BUILD_TESTED) clients ## test both clients while routers are killed and paused, also on the oldest and newest Python and Node; needs micromamba
 	DNC=$(TESTED) tests/clients/run.sh
 	DNC=$(TESTED) tests/clients/versions.sh
+
+test-generated-clients: $(BUILD_TESTED) clients ## test clients from OpenAPI Generator, and the voice agent example, against dnc server
+	@tools/setup.sh --java
+	DNC=$(TESTED) "$$(tools/python.sh tests/generated/requirements.txt)" -m pytest -q -p no:cacheprovider tests/generated
 
 test-client-mocks: clients ## test both client packages against mock routers, on the installed Python and Node
 	tests/clients/run.sh -k test_mock
@@ -262,7 +266,7 @@ nightly-tests: ## all tests and both upgrades on the optimized binary, and the i
 	$(MAKE) test test-upgrade test-upgrade-offline instructions ALL=1 PROFILE=release
 
 nightly-interfaces: ## the API, clients, calling hours, integrations, console and dashboards on the optimized binary
-	$(MAKE) api-test client-test test-clients test-hours test-year test-integrations test-console test-ftc test-dashboards EXAMPLES=50 SECONDS_MAX=3600 PROFILE=release
+	$(MAKE) api-test client-test test-clients test-generated-clients test-hours test-year test-integrations test-console test-ftc test-dashboards EXAMPLES=50 SECONDS_MAX=3600 PROFILE=release
 
 nightly-packages: ## the chart, the image and the Debian package
 	$(MAKE) test-chart test-image test-deb test-deb-image

@@ -1,8 +1,10 @@
 #!/usr/bin/env bash
 # The demo: starts a cluster in one process, loads the sample lists, checks some numbers and verifies each result.
 #
-#   DEMO_DIR  the data directory (default: ./data); can be reused from an earlier demo
-#   CI=true   use a temporary directory and free ports, and exit at the end: non-zero if a result was unexpected
+# It uses a temporary directory and free ports, and exits with 1 if a result was unexpected.
+#
+#   KEEP=1    keep the cluster running on the default ports, until Ctrl-C
+#   DEMO_DIR  with KEEP, the data directory (default: ./data); can be reused from an earlier demo
 #   DNC       the binary (default: debug/dnc in the target directory)
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -16,7 +18,7 @@ failures=0
 work="$(mktemp -d)"
 cluster=""
 
-if [ "${CI:-}" = true ]; then
+if [ -z "${KEEP:-}" ]; then
     data="$work/data"
     listen=(--grpc-listen 127.0.0.1:0 --http-listen 127.0.0.1:0)
 else
@@ -45,14 +47,18 @@ run() {
     printf '$ %s\n' "$(shown "$@")"
     code=0
     answer="$("$@" 2>&1)" || code=$?
-    printf '%s\n' "$answer"
+    printf '%s\n' "${answer//"$work"\//}"
 }
+
+# Like `run` or `rest`, for results that are verified but would make the transcript long.
+unseen() { "$@" >/dev/null; }
 
 shown() {
     local words=() word
     for word in "$@"; do
         case "$word" in
             "$DNC") words+=(dnc) ;;
+            "$work"/*) words+=("${word#"$work"/}") ;;
             *[!a-zA-Z0-9_./:,=+@-]*) words+=("'$word'") ;;
             *) words+=("$word") ;;
         esac
@@ -82,12 +88,12 @@ expect() {
     shift
     if [ "$code" != "$want_code" ]; then
         failures=$((failures + 1))
-        printf '!! expected exit code %s, got %s\n' "$want_code" "$code"
+        printf '!! expected exit code %s, got %s: %s\n' "$want_code" "$code" "$answer"
     fi
     for want in "$@"; do
         if ! grep -qF -- "$want" <<<"$answer"; then
             failures=$((failures + 1))
-            printf '!! expected: %s\n' "$want"
+            printf '!! expected %s in: %s\n' "$want" "$answer"
         fi
     done
 }
@@ -119,92 +125,77 @@ done
 grpc="$(sed -n 's/^ *gRPC *\(http[^ ]*\).*/\1/p' "$work/out")"
 http="$(sed -n 's|^ *HTTP *http://\([^ ]*\).*|\1|p' "$work/out")"
 export DNC_ROUTER="$grpc"
-echo "started a cluster of 3 meta voters, 3 nodes and a router in one process: gRPC at $grpc, HTTP at http://$http"
+echo "Started a local cluster at http://$http"
 
 # What an interrupted demo may have left.
 "$DNC" suppress remove +12015550123 --reason "demo setup" >/dev/null 2>&1 || true
 
 # --- the transcript -------------------------------------------------------------------------------
 
-title "Load lists: an FTC text file, the same list zipped, Canada's XML and plain CSV"
-federal="$work/$(date -u +%Y-%-m-%-d)_201_1B4E28BA-2FA1-4D3B-A3F5-EF19B5A7633B.txt"
+title "Load a sample of the National DNC Registry, for area code 201"
+federal="$work/$(date -u +%Y-%-m-%-d)_201_1B4E28BA.txt"
 cp $samples/2026-11-9_201_*.txt "$federal"
 run "$DNC" import "$federal"
 expect 0 "federal version" "6 numbers"
-run "$DNC" import --list-date "$today" --covers 201 $samples/full_201.txt.zip
+unseen run "$DNC" import --list-date "$today" --covers 201 $samples/full_201.txt.zip
 expect 0 "federal version" "6 unchanged"
-run "$DNC" registry create dncl --type federal --jurisdiction CA
-expect 0 "dncl"
-run "$DNC" import --registry dncl --list-date "$today" $samples/dncl_full_ac_416.xml
-expect 0 "dncl version" "3 numbers"
-run "$DNC" registry create partners --type partner
-expect 0 "partners"
-run "$DNC" import --registry partners --list-date "$today" --covers 201 $samples/internal.csv
-expect 0 "partners version"
-run "$DNC" registry list
-expect 0 "federal" "dncl" "partners" "internal"
 
-title "A listed number, with the reason and the evidence"
-run "$DNC" check +12015550100
-expect 1 "LISTED" "federal_dnc_registry" "partner_list" "of $today"
-rest /api/v1/dnc/check/+12015550100
+title "Call only a CLEAR number. Without a list for its area code, a number is UNKNOWN"
+run "$DNC" check 201-555-0123 201-555-0100 212-555-0100
+expect 1 "CLEAR" "LISTED" "federal_dnc_registry" "of $today" "UNKNOWN" "not_covered"
+unseen rest /api/v1/dnc/check/+12015550100
 expect 0 '"verdict":"LISTED"' '"may_call":false' '"on_dnc_list":true' '"federal_dnc_registry"' "\"list_date\":\"$today\""
-
-title "A number on Canada's list"
-run "$DNC" check 416-555-0123
-expect 1 "LISTED" "federal_dnc_registry" "dncl"
-
-title "An unlisted number in an area code that the lists cover"
-run "$DNC" check "(201) 555-0123"
-expect 0 "+12015550123" "CLEAR"
-rest /api/v1/dnc/check/2015550123
+unseen rest /api/v1/dnc/check/2015550123
 expect 0 '"verdict":"CLEAR"' '"may_call":true' '"on_dnc_list":false'
-
-title "Scrub a lead file: clean rows, blocked rows with their reasons, and a receipt"
-run "$DNC" scrub $samples/leads.csv --out "$work/scrubbed"
-expect 0 "valid until" "receipt.html"
-run cat "$work/scrubbed/clean.csv" "$work/scrubbed/blocked.csv"
-expect 0 "Lead B,07030,(201) 555-0123," "Lead C,07302,201-555-0124,201-555-0100,LISTED" "555-0125,,INVALID"
-
-title "A number in an area code that no list covers: UNKNOWN, so do not call"
-run "$DNC" check 212-555-0100
-expect 1 "UNKNOWN" "not_covered"
-rest /api/v1/dnc/check/2125550100
+unseen rest /api/v1/dnc/check/2125550100
 expect 0 '"verdict":"UNKNOWN"' '"not_covered"' '"may_call":false'
-
-title "An invalid phone number"
-run "$DNC" check 555-0100
-expect 2 "not a phone number"
-rest /api/v1/dnc/check/5550100
+unseen rest /api/v1/dnc/check/5550100
 expect 0 "not a phone number"
-
-title "Several numbers, with JSON output for scripts"
-run "$DNC" check 2015550100 2015550123 nonsense -o json
+unseen run "$DNC" check 2015550100 2015550123 nonsense -o json
 expect 2 '"verdict":"LISTED"' '"verdict":"CLEAR"' '"error":"not a phone number'
 
-title "A consumer asks not to be called: the opt-out applies immediately"
-run "$DNC" suppress add 201-555-0123 --reason "asked by phone" --added-by demo
+title "Scrub a lead file"
+run "$DNC" scrub $samples/leads.csv --out "$work/scrubbed"
+expect 0 "valid until" "receipt.html"
+unseen run cat "$work/scrubbed/clean.csv" "$work/scrubbed/blocked.csv"
+expect 0 "Lead B,07030,(201) 555-0123," "Lead C,07302,201-555-0124,201-555-0100,LISTED" "555-0125,,INVALID"
+
+title "Someone asks not to be called, which applies immediately"
+run "$DNC" suppress add 201-555-0123 --reason "asked by phone"
 expect 0 "+12015550123 is listed in internal"
 run "$DNC" check 201-555-0123
 expect 1 "LISTED" "consumer_opt_out"
-rest /api/v1/dnc/check/2015550123
+unseen rest /api/v1/dnc/check/2015550123
 expect 0 '"verdict":"LISTED"' '"consumer_opt_out"'
-run "$DNC" suppress remove 201-555-0123 --reason "demo cleanup" --removed-by demo
+unseen run "$DNC" suppress remove 201-555-0123 --reason "demo cleanup"
 expect 0 "1 entry"
-run "$DNC" check 201-555-0123
-expect 0 "CLEAR"
+unseen run "$DNC" check "(201) 555-0123"
+expect 0 "+12015550123" "CLEAR"
 
-if [ "$failures" -eq 0 ]; then
-    title "All results were as expected."
-else
+# Other formats: Canada's XML and plain CSV.
+unseen run "$DNC" registry add dncl --type federal --jurisdiction CA
+expect 0 "dncl"
+unseen run "$DNC" import --registry dncl --list-date "$today" $samples/dncl_full_ac_416.xml
+expect 0 "dncl version" "3 numbers"
+unseen run "$DNC" check 416-555-0123
+expect 1 "LISTED" "federal_dnc_registry" "dncl"
+unseen run "$DNC" registry add partners --type partner
+expect 0 "partners"
+unseen run "$DNC" import --registry partners --list-date "$today" --covers 201 $samples/internal.csv
+expect 0 "partners version"
+unseen run "$DNC" check +12015550100
+expect 1 "LISTED" "federal_dnc_registry" "partner_list"
+unseen run "$DNC" registry list
+expect 0 "federal" "dncl" "partners" "internal"
+
+if [ "$failures" -ne 0 ]; then
     title "Unexpected results: $failures. See the lines that start with !! above."
+    sed 's/^/log: /' "$work/err" | tail -n 50 >&2
+    exit 1
 fi
-
-if [ "${CI:-}" = true ]; then
-    if [ "$failures" -ne 0 ]; then
-        sed 's/^/log: /' "$work/err" | tail -n 50 >&2
-        exit 1
-    fi
+title "All results were as expected."
+if [ -z "${KEEP:-}" ]; then
+    echo "Next, start a cluster to try yourself, with its web console: make demo KEEP=1"
     exit 0
 fi
 

@@ -52,6 +52,7 @@ FORMATS = {
     "time-or-day": st.sampled_from(["2026-12-21", "2026-12-21T14:30:00-05:00", "2031-01-01T00:00:00.5Z"]),
     # Only the server makes them, each for one search.
     "cursor": st.just(""),
+    "phone-number": st.from_regex(r"(\+?1)?[2-9][0-8][0-9][2-9][2-9][0-9]{5}|\(201\) 555-01[0-9]{2}|\+4420[0-9]{8}", fullmatch=True),
     "mapping": st.just(""),
     "cron": st.sampled_from(["0 3 * * *", "*/15 * * * 1-5", "0 0 29 2 *"]),
     "time-zone": st.sampled_from(["America/New_York", "Asia/Singapore", "UTC"]),

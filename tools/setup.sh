@@ -9,6 +9,7 @@
 #   --rules         Prometheus, for the tests of rules and dashboards
 #   --bench         wrk, SIPp and the servers to compare with: Redis, PostgreSQL, nginx, Kamailio, and Valkey (in the target directory)
 #   --chaos         ip and nft, for the chaos suite
+#   --java          a Java runtime, for OpenAPI Generator
 #   --count         valgrind, to count instructions
 #   --trace         strace, to count the files that a history opens
 #   --flame         perf and inferno (from crates.io), for flame graphs
@@ -76,6 +77,7 @@ missing_packages() {
             has caddy || echo caddy
             has openssl || echo openssl
             ;;
+        --java) has java || echo default-jre-headless ;;
         --count) has valgrind || echo valgrind ;;
         --trace) has strace || echo strace ;;
         --flame) has perf || echo linux-perf ;;

@@ -230,7 +230,7 @@ impl InitArgs {
                     true => format!(
                         "dnc backup restore {location}/backups --latest --with-keys --replaces\n     dnc backup take-over"
                     ),
-                    false => "dnc cluster status\n     dnc user invite NAME --role admin --cluster-wide".into(),
+                    false => "dnc cluster status\n     dnc user add NAME --role admin --cluster-wide".into(),
                 }
             )),
             is_move.then(|| "Point the server's host name at the routers.".into()),

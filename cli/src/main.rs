@@ -28,8 +28,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::Context;
-use clap::FromArgMatches;
-use dnc_commands::{self as commands, connection, health, mistyped, output};
+use clap::{ArgMatches, FromArgMatches};
+use dnc_commands::{self as commands, author, connection, health, mistyped, output};
 use dnc_files::isolation;
 
 use self::args::{Args, AuditCommand, BackupCommand, ClusterCommand, Command};
@@ -54,7 +54,6 @@ fn main() -> ExitCode {
     announce_planted_bugs();
     panics::mask_numbers();
     let matches = args::grammar().get_matches();
-    let args = Args::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     listen::raise_open_file_limit();
     let runtime = tokio::runtime::Builder::new_multi_thread().thread_keep_alive(THREAD_KEEP_ALIVE).enable_all().build();
     let runtime = match runtime.context("start the runtime") {
@@ -62,7 +61,7 @@ fn main() -> ExitCode {
         Err(error) => return output::fail(&error),
     };
     let result = runtime.block_on(async {
-        match run(args.command).await {
+        match async { run(parse(&matches).await?).await }.await {
             Err(error) => Err(mistyped::add_hint(error, &matches).await),
             result => result,
         }
@@ -78,6 +77,14 @@ fn main() -> ExitCode {
 fn announce_planted_bugs() {
     let bug = dnc_planted::chosen().map_or("none enabled", dnc_planted::Bug::name);
     eprintln!("this binary contains deliberate bugs: {bug}");
+}
+
+async fn parse(matches: &ArgMatches) -> anyhow::Result<Command> {
+    let matches = match author::default_name(matches).await? {
+        Some(name) => author::with_default(args::grammar(), name.leak()).get_matches(),
+        None => matches.clone(),
+    };
+    Ok(Args::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()).command)
 }
 
 async fn run(command: Command) -> anyhow::Result<ExitCode> {
@@ -125,6 +132,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Sync(args) => commands::sync::run(args).await,
         Command::Cluster(ClusterCommand::Init(args)) => args.run().map(|()| ExitCode::SUCCESS),
         Command::Cluster(ClusterCommand::Client(args)) => commands::cluster::run(args).await,
+        Command::Status(args) => commands::status::run(args).await,
         Command::Doctor(args) => commands::doctor::run(args).await,
         Command::Top(args) => commands::cluster::top::run(args).await,
         Command::Backup(BackupCommand::Drill(args)) => args.run(&commands::backup::BackupProgressBar::default()).await,

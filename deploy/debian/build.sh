@@ -89,7 +89,7 @@ third_party() {
             \( -iname 'licen[sc]e*' -o -iname 'copying*' -o -iname 'notice*' \) ! -name '*.rs' -exec sha256sum {} + | LC_ALL=C sort -k2)
     done <<<"$crates"
     # The console's libraries are in the binary too.
-    for file in router/console/assets/vendor/licen[sc]e*; do
+    for file in router/console/assets/vendor/licen[sc]e* router/transport/src/rest/docs_page/vendor/licen[sc]e*; do
         if [ -f "$file" ]; then printf '\n======== web console libraries\n\n%s\n' "$(<"$file")"; fi
     done
 }

@@ -5,7 +5,7 @@
 #   make image                                      uses the local binary from `make dist`
 #
 # BASE needs a C and C++ runtime at least as new as the build's (Debian 12 or later), and CA certificates for HTTPS list sources.
-ARG BASE=gcr.io/distroless/cc-debian12:nonroot
+ARG BASE=gcr.io/distroless/cc-debian13:nonroot
 ARG BUILDER=rust:1.95.0-bookworm
 
 FROM ${BASE} AS runtime
@@ -13,7 +13,7 @@ FROM ${BASE} AS runtime
 COPY --chown=65532:65532 deploy/image/folder /var/lib/dnc
 COPY --chown=65532:65532 deploy/image/folder /var/spool/dnc
 USER 65532:65532
-# This checks a router; with TLS, set DNC_HEALTH_CA. For voters and nodes, check the metrics port instead (see deploy/compose.yml).
+# This checks a server or a router, with or without TLS. For voters and nodes, check the metrics port instead (see deploy/compose.yml).
 HEALTHCHECK --interval=5s --timeout=5s --start-period=30s --retries=3 CMD ["/usr/local/bin/dnc", "health"]
 ENTRYPOINT ["/usr/local/bin/dnc"]
 

@@ -4,7 +4,7 @@
 #   dpkg-deb --fsys-tarfile dnc_*.deb | docker build --file usr/share/dnc/image/Dockerfile --tag dnc -
 #
 # BASE needs a C and C++ runtime at least as new as the package requires, and CA certificates for HTTPS list sources.
-ARG BASE=gcr.io/distroless/cc-debian12:nonroot
+ARG BASE=gcr.io/distroless/cc-debian13:nonroot
 
 FROM ${BASE}
 # A named volume inherits the owner of its mount point. The image has no shell for mkdir, so the directories are copied.

@@ -1,6 +1,6 @@
 # Adds SIP over UDP and TCP to deploy/compose.yml (docs/integrations/listeners.md). First create the switch's key:
 #
-#   dnc key create switch --role telephony --tenant default --out deploy/secrets/sip.key && chmod 644 deploy/secrets/sip.key
+#   dnc key add switch --role telephony --tenant default --out deploy/secrets/sip.key && chmod 644 deploy/secrets/sip.key
 #
 #   PUBLISH_ON  the host address of the ports (default: 127.0.0.1)
 #   SIP_SOURCE  the switch's address or network. A switch on this host appears as the gateway of the Compose network

@@ -131,6 +131,9 @@ fn property(field: &FieldDescriptor, usage: Usage) -> String {
     if let Some(name) = options.text("name") {
         serde += &format!("rename = {name:?}, ");
     }
+    if let Some(alias) = options.text("alias") {
+        serde += &format!("alias = {alias:?}, ");
+    }
     match (usage.input, options.flag("required")) {
         (true, false) => serde += "default, ",
         (false, true) => schema += "required, nullable = false, ",

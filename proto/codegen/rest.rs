@@ -218,9 +218,10 @@ impl Handler {
             attributes += "required = true, ";
         }
         let (description, keywords) = (field_description(field), keywords(&options));
+        let alias = options.text("alias").map(|alias| format!(", alias = {alias:?}")).unwrap_or_default();
         writeln!(
             self.items,
-            "#[doc = {description:?}] #[serde(default)] #[param({attributes}{keywords})] r#{name}: {kind},"
+            "#[doc = {description:?}] #[serde(default{alias})] #[param({attributes}{keywords})] r#{name}: {kind},"
         )?;
         Ok(writeln!(self.statements, "{target}.r#{name} = {value};")?)
     }

@@ -55,6 +55,8 @@ pub enum Permission {
     Cluster,
     /// `keys:admin`
     Keys,
+    /// `consent:write`
+    Consent,
 }
 
 /// The scope of the data that an endpoint accesses.

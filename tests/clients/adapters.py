@@ -7,6 +7,7 @@ import os
 import subprocess
 import threading
 from concurrent.futures import Future
+from datetime import datetime
 
 import dnc_client
 from dnc_client import DncError, Timeouts, WebhookVerificationError
@@ -95,6 +96,9 @@ class Node:
         result = outcome.get("result")
         if method == "subscribe":
             return iter(lambda: self.call(client, "next", {"stream": result}), None)
+        if method == "gate_decision":
+            next_allowed = result.get("next_allowed") and datetime.fromisoformat(result["next_allowed"])
+            return dnc_client.GateDecision(**result | {"warnings": tuple(result["warnings"]), "next_allowed": next_allowed})
         return bytes.fromhex(result) if method == "scrub" else result
 
     def open(self, routers, timeouts, **options):

@@ -13,6 +13,9 @@ const methods = {
   check: (name, request) => clients.get(name).check(request),
   check_bulk: (name, request) => clients.get(name).checkBulk(request),
   gate: (name, request) => clients.get(name).gate(request),
+  gate_decision: (name, request) => clients.get(name).gateDecision(request),
+  not_dialed: (name, request) => clients.get(name).notDialed(request),
+  record_consent: (name, request) => clients.get(name).recordConsent(request),
   opt_out: (name, { idempotency_key, ...request }) =>
     clients.get(name).optOut(request, { idempotencyKey: idempotency_key }),
   report_calls: (name, request) => clients.get(name).reportCalls(request),

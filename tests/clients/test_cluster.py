@@ -37,6 +37,22 @@ def test_only_a_clear_number_may_be_called(dialer):
     assert [result["may_call"] for result in client.check_bulk(phone_numbers=numbers * 250)["results"]] == [True, False, False, False] * 250
 
 
+def test_a_recorded_consent_changes_the_decision_of_the_gate(cluster, dialer):
+    client, number = dialer(), next(NUMBERS)
+    denied = client.gate_decision(phone_number=LISTED)
+    assert (bool(denied), denied.verdict, denied.cause, denied.state) == (False, "LISTED", "federal_dnc_registry", "US-NJ")
+    assert client.gate_decision(phone_number="123").cause == "invalid_number"
+
+    call = {"phone_number": number, "call_id": "c-18"}
+    cluster.admin("policy", "set", "--consent=report", "--tenant", TENANT)
+    assert "no_consent" in client.gate_decision(**call).warnings
+    assert client.record_consent(phone_number=number, basis="consent", since="2026-12-01", granted_by="form")["ground"] == "consent"
+    allowed = client.gate_decision(**call)
+    assert allowed and "no_consent" not in allowed.warnings
+    # No attempt limit applies, so nothing was reserved.
+    assert client.not_dialed(**call) == {"released": False}
+
+
 def test_a_scrub_splits_a_lead_file(dialer):
     leads = f"Name,Phone\nA,{LISTED}\nB,{CLEAR}\n".encode()
     archive = zipfile.ZipFile(io.BytesIO(dialer().scrub(file=leads, file_name="leads.csv", verbatim=True)))

@@ -59,7 +59,7 @@ dnc check 201-555-0100 201-555-0123 --expect listed
 dnc check 201-555-0177 --expect clear
 docker stop --time 20 dnc >/dev/null
 docker rm dnc >/dev/null
-start --env DNC_HEALTH_CA=/var/lib/dnc/ca.crt dnc server --url https://localhost:7480
+start dnc server --url https://localhost:7480
 docker exec --env DNC_ROUTER=https://localhost:7400 --env DNC_CA=/var/lib/dnc/ca.crt --env DNC_KEY_FILE=/var/lib/dnc/admin.key \
     dnc dnc check 201-555-0100 201-555-0123 --expect listed
 echo "All of it held."

@@ -17,7 +17,7 @@ pub struct ClientArgs {
     /// A saved connection (see `dnc context`) to use instead of --router.
     #[arg(long, value_name = "NAME", env = "DNC_CONTEXT", help_heading = CONNECTION_HEADING)]
     pub context: Option<String>,
-    /// CA certificate file for https:// routers.
+    /// CA certificate file for https:// routers. Default: the system's CAs.
     #[arg(long, value_name = "FILE", env = "DNC_CA", help_heading = CONNECTION_HEADING)]
     pub ca: Option<PathBuf>,
     /// The tenant to act for. Default: the API key's tenant, or `default`.
@@ -38,6 +38,11 @@ pub struct ClientArgs {
     /// Output format.
     #[arg(short, long, value_enum, default_value_t = OutputFormat::Text, display_order = 900)]
     pub output: OutputFormat,
+}
+
+/// The flags of the innermost subcommand.
+pub fn own_flags(matches: &clap::ArgMatches) -> Option<&clap::ArgMatches> {
+    std::iter::successors(matches.subcommand(), |(_, flags)| flags.subcommand()).last().map(|(_, flags)| flags)
 }
 
 /// Parses a date flag.

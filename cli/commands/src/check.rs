@@ -34,7 +34,7 @@ pub struct CheckArgs {
     #[arg(long, value_name = "ID", default_value = "")]
     call_id: String,
     /// Person or system that makes the check, for logs and traces.
-    #[arg(long, value_name = "NAME", default_value = DEFAULT_CHECKED_BY)]
+    #[arg(long = "by", alias = "checked-by", value_name = "NAME", default_value = DEFAULT_CHECKED_BY)]
     checked_by: String,
     /// Brand that the call is for. Opt-outs limited to another brand do not apply.
     #[arg(long, value_name = "NAME", default_value = "")]

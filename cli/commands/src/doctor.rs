@@ -51,6 +51,7 @@ pub fn run(DoctorArgs { strict, acknowledge, reason, client_args }: DoctorArgs) 
 pub fn summary(findings: &[Finding]) -> Option<String> {
     let count = |severity: &str| match findings.iter().filter(|finding| finding.severity == severity).count() {
         0 => None,
+        count if count > 1 && severity == "warning" => Some(format!("{count} warnings")),
         count => Some(format!("{count} {severity}")),
     };
     let counts: Vec<String> = ["critical", "warning", "info"].into_iter().filter_map(count).collect();

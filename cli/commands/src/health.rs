@@ -26,7 +26,7 @@ pub struct HealthArgs {
     #[arg(value_name = "HOST:PORT", default_value = "127.0.0.1:7480")]
     address: String,
     /// CA certificate file, for a router that uses TLS. Not for voters and nodes, whose http_listen is always
-    /// plaintext. Without it, DNC_CA is used if the port does not speak plain HTTP.
+    /// plaintext. Without it, DNC_CA is used if the port does not speak plain HTTP. A loopback address needs neither.
     #[arg(long, value_name = "FILE", env = "DNC_HEALTH_CA")]
     ca: Option<PathBuf>,
     /// Check liveness (/healthz) instead of readiness (/readyz).
@@ -42,7 +42,11 @@ pub async fn run(args: HealthArgs) -> Result<ExitCode> {
         let is_http = first.as_ref().is_ok_and(|response| response.starts_with("HTTP/"));
         match std::env::var_os("DNC_CA").filter(|ca| !ca.is_empty() && args.ca.is_none() && !is_http) {
             Some(ca) => http_get(&args.address, Some(Path::new(&ca)), path).await,
-            None => first,
+            None if is_http || args.ca.is_some() => first,
+            None => match dnc_tls::connect_unverified_loopback(&args.address).await {
+                Ok(Some(connection)) => exchange(connection, &args.address, path).await,
+                Ok(None) | Err(_) => first,
+            },
         }
     };
     let response = timeout(REQUEST_TIMEOUT, get).await;

@@ -197,16 +197,16 @@ fn print_result(result: &ImportResult) -> Result<()> {
         output::line(format_args!("bad lines: {} total", thousands(result.failed)))?;
     }
     if result.kept_additions > 0 {
-        output::line(format_args!("kept {} numbers that were added with --add", thousands(result.kept_additions)))?;
+        output::line(format_args!("kept {} added with --add", output::counted(result.kept_additions, "number")))?;
     }
     for file in &result.files {
         let covers = if file.covers.is_empty() { "everything".to_owned() } else { file.covers.join(", ") };
         output::line(format_args!(
-            "{}: {}, dated {}, covers {covers}, {} numbers",
+            "{}: {}, dated {}, covers {covers}, {}",
             file.name,
             file.format,
             file.list_date,
-            thousands(file.numbers)
+            output::counted(file.numbers, "number")
         ))?;
         if !file.read_as.is_empty() {
             output::line(format_args!("  read as: {}", file.read_as))?;
@@ -219,11 +219,11 @@ fn print_result(result: &ImportResult) -> Result<()> {
         return print_dry_run(result);
     }
     output::line(format_args!(
-        "{} version {} is active as of revision {}: {} numbers, {} added, {} removed, {} unchanged, in {:.1} s{}",
+        "{} version {} is active as of revision {}: {}, {} added, {} removed, {} unchanged, in {:.1} s{}",
         result.registry,
         result.version,
         result.revision,
-        thousands(result.numbers),
+        output::counted(result.numbers, "number"),
         thousands(result.added),
         thousands(result.dropped),
         thousands(result.unchanged),
@@ -245,7 +245,7 @@ fn print_dry_run(result: &ImportResult) -> Result<()> {
         }
     }
     versions::print_area_changes(&result.areas)?;
-    let unit = if result.kind == "changes" { "changes" } else { "numbers" };
+    let unit = if result.kind == "changes" { "change" } else { "number" };
     for objection in &result.objections {
         output::line(format_args!("failed safety check: {}: {}", objection.message, objection.remedy))?;
     }
@@ -253,8 +253,8 @@ fn print_dry_run(result: &ImportResult) -> Result<()> {
     let hold_note =
         if result.objections.is_empty() { "" } else { "; this version would be held unless you pass --force" };
     output::line(format_args!(
-        "dry run: {} {unit} read for {}, nothing was changed{hold_note}",
-        output::thousands(result.processed),
+        "dry run: {} read for {}, nothing was changed{hold_note}",
+        output::counted(result.processed, unit),
         result.registry
     ))
 }

@@ -25,7 +25,15 @@ pub struct KeyArgs {
 #[derive(Subcommand)]
 enum KeyCommand {
     /// Create an API key. It is shown only once, or written to a file.
+    #[command(name = "add", alias = "create")]
     Create(CreateArgs),
+    /// Show a key, without its secret.
+    Show {
+        /// The key's ID.
+        id: String,
+        #[command(flatten)]
+        client_args: ClientArgs,
+    },
     /// List your tenant's API keys, or all keys if yours is cluster-wide.
     List {
         #[command(flatten)]
@@ -34,6 +42,7 @@ enum KeyCommand {
     /// Replace an API key with a new one. Both are valid until the old one expires.
     Rotate(RotateArgs),
     /// Revoke an API key immediately. Once this returns, no router accepts the key.
+    #[command(name = "remove", alias = "revoke")]
     Revoke {
         /// Key ID, as shown by `dnc key list`.
         id: String,
@@ -107,6 +116,8 @@ pub(crate) enum RoleArg {
     Compliance,
     /// Checks numbers, reports calls, and adds the opt-outs of called parties.
     Telephony,
+    /// Like telephony, and also records consents.
+    Consent,
     /// Reads events, reports and the audit log, and manages API keys.
     Security,
     /// Manages tenants, nodes, upgrades and backups.
@@ -119,6 +130,7 @@ pub fn run(args: KeyArgs) -> crate::CommandFuture {
     Box::pin(async move {
         match args.command {
             KeyCommand::Create(create) => self::create(create).await?,
+            KeyCommand::Show { id, client_args } => show(&id, &client_args).await?,
             KeyCommand::List { client_args } => list(&client_args).await?,
             KeyCommand::Rotate(rotate) => self::rotate(rotate).await?,
             KeyCommand::Revoke { id, client_args } => revoke(&id, &client_args).await?,
@@ -160,14 +172,21 @@ async fn rotate(args: RotateArgs) -> Result<()> {
     emit_key(&created, &args.destination, &args.client_args)
 }
 
+const HEADER: [&str; 8] = ["ID", "NAME", "TENANT", "ROLE", "STATE", "EXPIRES", "NUMBERS/S", "CREATED BY"];
+
+async fn show(id: &str, client_args: &ClientArgs) -> Result<()> {
+    let list = call(client_args, "failed to list the keys", Client::list_keys).await?;
+    let key = list.keys.iter().find(|key| key.id == id).context("there is no key with this ID; see `dnc key list`")?;
+    client_args.output.print(key, |key| output::table(&HEADER, [row(key)]))
+}
+
 async fn list(client_args: &ClientArgs) -> Result<()> {
-    let header = ["ID", "NAME", "TENANT", "ROLE", "STATE", "EXPIRES", "NUMBERS/S", "CREATED BY"];
     call_and_print_list(
         client_args,
         "failed to list the keys",
         Client::list_keys,
         |list| &list.keys,
-        |list| output::table(&header, list.keys.iter().map(row)),
+        |list| output::table(&HEADER, list.keys.iter().map(row)),
     )
     .await
 }
@@ -208,7 +227,7 @@ fn emit_key(created: &CreatedKey, destination: &KeyOutputArgs, client_args: &Cli
         });
     };
     write_key(file, &created.secret)
-        .with_context(|| format!("the key was created but not saved; revoke it: dnc key revoke {}", key.id))?;
+        .with_context(|| format!("the key was created but not saved; revoke it: dnc key remove {}", key.id))?;
     client_args.output.print(&key, |_| output::line(format_args!("{description} written to {}", file.display())))
 }
 

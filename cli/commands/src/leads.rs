@@ -29,8 +29,10 @@ enum Command {
     List(ClientArgs),
     /// Mark a scrub from the console or the API as in use, or check a lead list again now. For a local file, use
     /// `dnc scrub --in-use`.
+    #[command(name = "add", alias = "use")]
     Use(IdArgs),
     /// Stop checking a lead list. Remove its leads from the dialer first.
+    #[command(name = "remove", alias = "end")]
     End(IdArgs),
     /// Download the newly blocked numbers, for the dialer's DNC list.
     Blocked(DownloadArgs),

@@ -12,7 +12,7 @@ use dnc_client::Client;
 use tonic::Code;
 
 use crate::RouterRejection;
-use crate::args::ClientArgs;
+use crate::args::{ClientArgs, own_flags};
 use crate::connection::ConnectionSettings;
 
 /// The timeout for connecting, and for listing the existing names.
@@ -33,6 +33,9 @@ enum ResourceKind {
 
 /// Adds a hint to a command's error if an argument names a resource that does not exist.
 pub async fn add_hint(error: Error, arg_matches: &ArgMatches) -> Error {
+    if error.downcast_ref::<dnc_client::Error>().is_some() && uses_system_cas(arg_matches) {
+        return anyhow!("{error:#}\nhint: if the server has its own CA, pass its ca.crt with --ca");
+    }
     let code = error.downcast_ref::<RouterRejection>().map(|rejection| rejection.code);
     if !matches!(code, Some(Code::NotFound | Code::InvalidArgument)) {
         return error;
@@ -49,11 +52,17 @@ pub async fn add_hint(error: Error, arg_matches: &ArgMatches) -> Error {
     error
 }
 
+fn uses_system_cas(arg_matches: &ArgMatches) -> bool {
+    let flags = own_flags(arg_matches).filter(|flags| matches!(flags.try_get_raw("connect_timeout"), Ok(Some(_))));
+    let connection = || ConnectionSettings::from_args(&ClientArgs::from_arg_matches(flags?).ok()?).ok();
+    connection().is_some_and(|connection| connection.uses_system_cas())
+}
+
 /// Returns a hint for the first argument that refers to an unknown resource of this `kind`.
 async fn unknown_name_hint(kind: ResourceKind, arg_matches: &ArgMatches) -> Option<String> {
     let (command, _) = arg_matches.subcommand()?;
     let (action, flags) = std::iter::successors(arg_matches.subcommand(), |(_, flags)| flags.subcommand()).last()?;
-    let creates_resource = matches!(action, "create" | "add" | "add-inbound");
+    let creates_resource = matches!(action, "add" | "add-inbound");
     let name_arg = (command == kind.as_str() && !creates_resource).then_some("name");
     let values_of = |id: &&str| flags.try_get_many::<String>(id).ok().flatten().into_iter().flatten().cloned();
     // `--subscribe` and `--requires` take area codes after the name, or a keyword instead of it.

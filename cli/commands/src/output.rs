@@ -6,15 +6,17 @@ use std::io::{self, Write};
 use std::os::fd::AsFd;
 use std::path::Path;
 use std::process::ExitCode;
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::Result;
+use console::Term;
 pub use dnc_core::base::digits::thousands;
 use serde::Serialize;
 
 use crate::args::OutputFormat;
-use crate::sanitize;
 pub use crate::table::Table;
+use crate::{sanitize, wrap};
 
 /// The exit code of a command that failed.
 pub const EXIT_FAILED: u8 = 2;
@@ -34,17 +36,41 @@ pub fn open(path: &Path, options: &OpenOptions) -> io::Result<File> {
     if reserve_if_stdout(path) { io::stdout().as_fd().try_clone_to_owned().map(File::from) } else { options.open(path) }
 }
 
-/// Prints a line on stdout.
+/// The width to fit stdout's text to; `None` if it is not a terminal.
+pub(crate) fn width() -> Option<usize> {
+    static WIDTH: LazyLock<Option<usize>> = LazyLock::new(|| wrap::width_of(&Term::stdout()));
+    *WIDTH
+}
+
+/// Prints a line on stdout, wrapped if that is a terminal.
 pub fn line(text: impl Display) -> Result<()> {
+    match width() {
+        None => verbatim(text),
+        width => verbatim(wrap::paragraphs(&text.to_string(), width)),
+    }
+}
+
+/// Prints a line on stdout that must not be wrapped.
+pub fn verbatim(text: impl Display) -> Result<()> {
     if STDOUT_RESERVED.load(Ordering::Relaxed) {
-        note(text);
+        let _ = writeln!(io::stderr().lock(), "{text}");
         return Ok(());
     }
     ignore_broken_pipe(writeln!(io::stdout().lock(), "{text}"))
 }
 
+/// A count with its noun, such as "1 number", "2,500 numbers" or "0 entries".
+pub fn counted(count: u64, noun: &str) -> String {
+    match noun.strip_suffix("ry") {
+        _ if count == 1 => format!("1 {noun}"),
+        Some(stem) => format!("{} {stem}ries", thousands(count)),
+        None => format!("{} {noun}s", thousands(count)),
+    }
+}
+
 /// Prints a line on stderr.
 pub fn note(text: impl Display) {
+    let text = wrap::paragraphs(&text.to_string(), wrap::width_of(&Term::stderr()));
     // There is nowhere to report a failure to write to stderr.
     let _ = writeln!(io::stderr().lock(), "{text}");
 }
@@ -56,7 +82,7 @@ pub fn warning(text: impl Display) {
 
 /// Prints a value as one line of JSON on stdout.
 pub fn json(value: &impl Serialize) -> Result<()> {
-    line(serde_json::to_string(value)?)
+    verbatim(serde_json::to_string(value)?)
 }
 
 /// Prints a command's error and returns the failure exit code.
@@ -76,8 +102,10 @@ pub fn table(
 /// Prints one name and value per line, with the values aligned.
 pub fn fields<'a>(fields: impl IntoIterator<Item = (&'a str, String)>) -> Result<()> {
     let fields: Vec<_> = fields.into_iter().collect();
-    let width = fields.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
-    fields.iter().try_for_each(|(name, value)| line(format_args!("{name:width$}  {value}")))
+    let indent = fields.iter().map(|(name, _)| name.len()).max().unwrap_or(0) + 2;
+    let fit =
+        |name: &str, value| wrap::hanging(&format!("{name:indent$}"), value, indent, width().unwrap_or(usize::MAX));
+    fields.iter().try_for_each(|(name, value)| verbatim(fit(name, value)))
 }
 
 /// Like [`fields`], but omits the empty values and sanitizes the others.

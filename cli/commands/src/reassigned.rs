@@ -47,8 +47,8 @@ struct ConfirmOwnerArgs {
     /// How it was confirmed, for the evidence.
     #[arg(long, value_name = "TEXT")]
     reason: String,
-    /// Person who confirms it.
-    #[arg(long, value_name = "NAME", default_value = "")]
+    /// Person who confirms it. Default: the API key's name, or your login name.
+    #[arg(id = crate::author::ID, long = "by", alias = "recorded-by", value_name = "NAME", default_value = "")]
     recorded_by: String,
     #[command(flatten)]
     client_args: ClientArgs,
@@ -79,8 +79,8 @@ struct ImportArgs {
     /// The reseller or carrier, and your company ID, for the evidence.
     #[arg(long, value_name = "TEXT", default_value = "")]
     source: String,
-    /// Person or system that records the answers.
-    #[arg(long, value_name = "NAME", default_value = "")]
+    /// Person or system that records the answers. Default: the API key's name, or your login name.
+    #[arg(id = crate::author::ID, long = "by", alias = "recorded-by", value_name = "NAME", default_value = "")]
     recorded_by: String,
     #[command(flatten)]
     layout_flags: LayoutFlags,

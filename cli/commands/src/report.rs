@@ -24,11 +24,11 @@ const DEFAULT_PERIOD_DAYS: i64 = 30;
 /// The date range of a report.
 #[derive(clap::Args)]
 pub struct PeriodArgs {
-    /// First day, as YYYY-MM-DD (default: 29 days before the end date).
-    #[arg(long, value_name = "DATE", value_parser = crate::args::parse_date)]
+    /// First day, as YYYY-MM-DD (default: 29 days before the last).
+    #[arg(long = "from", alias = "start-date", value_name = "DATE", value_parser = crate::args::parse_date)]
     start_date: Option<Date>,
     /// Last day, as YYYY-MM-DD (default: today).
-    #[arg(long, value_name = "DATE", value_parser = crate::args::parse_date)]
+    #[arg(long = "until", alias = "end-date", value_name = "DATE", value_parser = crate::args::parse_date)]
     end_date: Option<Date>,
     /// The last full calendar month.
     #[arg(long, conflicts_with_all = ["start_date", "end_date"])]
@@ -70,7 +70,7 @@ impl PeriodArgs {
         let first = self.start_date.or(self.last_month.then(|| last.first_of_month()));
         let default_start = first.is_none();
         let first = first.or(last.checked_sub(Span::new().days(DEFAULT_PERIOD_DAYS - 1)).ok());
-        let start_date = first.context("--end-date is too early; pass --start-date too")?.to_string();
+        let start_date = first.context("--until is too early; pass --from too")?.to_string();
         Ok(ReportPeriod { start_date, end_date: last.to_string(), time_zone, default_start })
     }
 }
@@ -173,8 +173,8 @@ fn print_report(report: &ComplianceReport) -> Result<()> {
         ))?;
         if let Some(period) = report.period.as_ref().filter(|_| audit.proposed_reviews > 0) {
             output::line(format_args!(
-                "To review the calls that may be explained: dnc calls review --proposed --start-date {} --end-date {} \
-                 --explained --reason TEXT --reference TEXT --reviewed-by NAME\n",
+                "To review the calls that may be explained: dnc calls review --proposed --from {} --until {} \
+                 --explained --reason TEXT --reference TEXT --by NAME\n",
                 period.start_date, period.end_date
             ))?;
         }
@@ -240,6 +240,10 @@ fn print_stats(stats: &Stats) -> Result<()> {
     ]);
     output::Table::new(&["WHAT", "COUNT", "SHARE"], rows).keep_blanks().print()?;
     output::line("")?;
+    print_lists(stats)
+}
+
+pub(crate) fn print_lists(stats: &Stats) -> Result<()> {
     let rows = stats.lists.iter().map(list_row);
     output::table(&["LIST", "TYPE", "STATE", "NUMBERS", "VERSION", "OLDEST DATE", "LAST SYNC", "NEXT SYNC"], rows)
 }
@@ -254,7 +258,7 @@ fn age_row(age: &ListAge) -> Vec<String> {
         age.r#type.clone(),
         age.version.map_or_else(dash, |version| version.to_string()),
         age.oldest_list_date.clone().unwrap_or_else(dash),
-        age.age_days.map_or_else(dash, |days| format!("{days} days")),
+        age.age_days.map_or_else(dash, |days| format!("{days} {}", if days == 1 { "day" } else { "days" })),
         format!("{} days", age.max_age_days),
         match age.age_days {
             Some(days) if age.covers_everywhere => {
@@ -264,7 +268,7 @@ fn age_row(age: &ListAge) -> Vec<String> {
                     dash()
                 }
             }
-            _ => format!("{} of {} areas", age.stale_areas, age.areas),
+            _ => format!("{} of {}", age.stale_areas, output::counted(age.areas.into(), "area")),
         },
     ]
 }

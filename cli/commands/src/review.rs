@@ -39,8 +39,8 @@ struct DecisionArgs {
     /// Only the reply with this ID. Repeatable. Required to dismiss if the number has several.
     #[arg(long, value_name = "ID")]
     id: Vec<String>,
-    /// Person who decides.
-    #[arg(long, value_name = "NAME")]
+    /// Person who decides. Default: the API key's name, or your login name.
+    #[arg(id = crate::author::ID, long = "by", alias = "reviewed-by", value_name = "NAME", default_value = "")]
     reviewed_by: String,
     #[command(flatten)]
     client_args: ClientArgs,

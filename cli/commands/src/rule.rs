@@ -21,6 +21,13 @@ pub struct RuleArgs {
 enum RuleCommand {
     /// Add a rule that blocks all matching numbers. It applies to every check as soon as the command succeeds.
     Add(AddArgs),
+    /// Show a rule.
+    Show {
+        /// Rule ID.
+        id: String,
+        #[command(flatten)]
+        client_args: ClientArgs,
+    },
     /// List the rules that apply to the tenant: its own and the global ones.
     List {
         /// Only rules of this type.
@@ -49,8 +56,8 @@ struct AddArgs {
     /// Reason for the rule.
     #[arg(long, value_name = "TEXT", default_value = "")]
     description: String,
-    /// Person or system that adds the rule.
-    #[arg(long, value_name = "NAME", default_value = "")]
+    /// Person or system that adds the rule. Default: the API key's name, or your login name.
+    #[arg(id = crate::author::ID, long = "by", alias = "author", value_name = "NAME", default_value = "")]
     author: String,
     /// Apply the rule to all tenants. Only the tenant `default` can add global rules.
     #[arg(long)]
@@ -76,6 +83,7 @@ pub fn run(args: RuleArgs) -> crate::CommandFuture {
     Box::pin(async move {
         match args.command {
             RuleCommand::Add(add) => self::add(add).await?,
+            RuleCommand::Show { id, client_args } => show(&id, &client_args).await?,
             RuleCommand::List { kind, client_args } => list(kind, &client_args).await?,
             RuleCommand::Remove { id, client_args } => remove(&id, &client_args).await?,
         }
@@ -102,6 +110,11 @@ async fn add(args: AddArgs) -> Result<()> {
         }
     })
     .await
+}
+
+async fn show(id: &str, client_args: &ClientArgs) -> Result<()> {
+    let send = async |client: &Client| client.get_rule(id).await;
+    call_and_print(client_args, "failed to read the rule", send, |rule| print_table(std::slice::from_ref(rule))).await
 }
 
 async fn list(kind: Option<PatternKind>, client_args: &ClientArgs) -> Result<()> {

@@ -3,7 +3,10 @@
 use anyhow::Result;
 use console::{Alignment, measure_text_width, pad_str};
 
-use crate::{output, sanitize};
+use crate::{output, sanitize, wrap};
+
+/// The last column is wrapped only if it keeps this width.
+const MIN_WRAPPED_WIDTH: usize = 24;
 
 /// A table with aligned columns and no trailing spaces. By default, an empty cell is shown as `-`.
 pub struct Table<'a> {
@@ -36,7 +39,10 @@ impl<'a> Table<'a> {
 
     /// Prints the table on stdout.
     pub fn print(&self) -> Result<()> {
-        self.lines().into_iter().try_for_each(output::line)
+        output::width()
+            .map_or_else(|| self.lines(), |width| self.fitted(width))
+            .into_iter()
+            .try_for_each(output::verbatim)
     }
 
     /// Returns the rows as they are shown, without the header.
@@ -67,6 +73,32 @@ impl<'a> Table<'a> {
         };
         let header = self.header.iter().map(|name| name.to_string()).collect();
         std::iter::once(header).chain(self.cells()).map(align).collect()
+    }
+
+    /// Wraps the last column to fit `width`. If the others leave no room for that, each row becomes a block of fields.
+    fn fitted(&self, width: usize) -> Vec<String> {
+        let widths = self.widths();
+        let Some((last, others)) = widths.split_last() else { return Vec::new() };
+        let indent: usize = others.iter().map(|width| width + 2).sum();
+        if indent + last <= width || self.rows.is_empty() {
+            return self.lines();
+        }
+        if indent + MIN_WRAPPED_WIDTH <= width {
+            let wrap_row = |mut row: Vec<String>| {
+                let text = if row.len() == widths.len() { row.pop().unwrap_or_default() } else { String::new() };
+                let cells = row.iter().zip(others).map(|(cell, width)| pad_str(cell, width + 2, Alignment::Left, None));
+                wrap::hanging(&String::from_iter(cells), &text, indent, width).trim_end().to_owned()
+            };
+            let header = self.header.iter().map(|name| name.to_string()).collect();
+            return std::iter::once(header).chain(self.cells()).map(wrap_row).collect();
+        }
+        let indent = self.header.iter().map(|name| name.len() + 2).max().unwrap_or(0);
+        let block = |row: Vec<String>| {
+            let fields = self.header.iter().zip(row).filter(|(_, cell)| !["", "-"].contains(&cell.as_str()));
+            Vec::from_iter(fields.map(|(name, cell)| wrap::hanging(&format!("{name:indent$}"), &cell, indent, width)))
+                .join("\n")
+        };
+        vec![Vec::from_iter(self.cells().into_iter().map(block)).join("\n\n")]
     }
 
     fn format_cell(&self, column: usize, text: &str) -> String {
@@ -106,6 +138,14 @@ mod tests {
         for table in [table(), table().keep_blanks(), table().color_verdicts("NAME")] {
             assert_eq!(table.lines(), ["NAME    NOTE", "a [2Jb  one  two"]);
         }
+    }
+
+    #[test]
+    fn a_wide_table_wraps_its_last_column_or_becomes_blocks() {
+        let table = Table::new(&["ID", "BY", "WHY"], [["7", "", "asked on a call not to be called again"]]);
+        assert_eq!(table.fitted(100), table.lines());
+        assert_eq!(table.fitted(32), ["ID  BY  WHY", "7   -   asked on a call not to\n        be called again"]);
+        assert_eq!(table.fitted(31), ["ID   7\nWHY  asked on a call not to be\n     called again"]);
     }
 
     #[test]

@@ -38,8 +38,8 @@ struct UndoFlags {
     /// Reason for the undo, for the audit log.
     #[arg(long, required_unless_present = "dry_run")]
     reason: Option<String>,
-    /// Person or system that undoes the mistake.
-    #[arg(long, value_name = "NAME", default_value = "")]
+    /// Person or system that undoes the mistake. Default: the API key's name, or your login name.
+    #[arg(id = crate::author::ID, long = "by", alias = "undone-by", value_name = "NAME", default_value = "")]
     undone_by: String,
     /// Show the effect without changing anything.
     #[arg(long)]
@@ -67,8 +67,8 @@ pub struct DismissRowsArgs {
     /// Reason, for the report and the evidence.
     #[arg(long)]
     reason: String,
-    /// Person or system that dismisses the rows.
-    #[arg(long, value_name = "NAME", default_value = "")]
+    /// Person or system that dismisses the rows. Default: the API key's name, or your login name.
+    #[arg(id = crate::author::ID, long = "by", alias = "dismissed-by", value_name = "NAME", default_value = "")]
     dismissed_by: String,
     #[command(flatten)]
     client_args: ClientArgs,
@@ -92,7 +92,7 @@ impl DismissRowsArgs {
             if has_request {
                 output::line("dismissal recorded; `dnc report` shows the requests that remain")
             } else if self.always {
-                output::line("the notes of this source need no reader; to change that: dnc layout delete notes")
+                output::line("the notes of this source need no reader; to change that: dnc layout remove notes")
             } else if notes {
                 output::line("the notes of this file are confirmed as read")
             } else {

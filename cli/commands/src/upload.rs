@@ -209,10 +209,7 @@ pub fn print_notes(notes: &[Diagnostic]) {
 
 pub fn print_undo_hint(tally: &UploadTally) {
     if !tally.import_id.is_empty() && tally.acknowledged + tally.removed + tally.refusals > 0 {
-        output::note(format_args!(
-            "to undo this import: dnc imports undo {} --reason TEXT --undone-by NAME",
-            tally.import_id
-        ));
+        output::note(format_args!("to undo this import: dnc imports undo {} --reason TEXT", tally.import_id));
     }
 }
 

@@ -21,7 +21,15 @@ pub struct UserArgs {
 #[derive(Subcommand)]
 enum UserCommand {
     /// Create a one-time link with which a user sets a password.
+    #[command(name = "add", alias = "invite")]
     Invite(InviteArgs),
+    /// Show a user.
+    Show {
+        /// Email address or username.
+        name: String,
+        #[command(flatten)]
+        client_args: ClientArgs,
+    },
     /// List your tenant's users, or all users if your key is cluster-wide.
     List {
         #[command(flatten)]
@@ -52,6 +60,7 @@ enum UserCommand {
         client_args: ClientArgs,
     },
     /// Delete a user, so that the name can be used again. The audit records stay.
+    #[command(name = "remove", alias = "delete")]
     Delete {
         /// The user's name.
         name: String,
@@ -98,6 +107,7 @@ pub fn run(args: UserArgs) -> crate::CommandFuture {
     Box::pin(async move {
         match args.command {
             UserCommand::Invite(args) => invite(args).await?,
+            UserCommand::Show { name, client_args } => show(&name, &client_args).await?,
             UserCommand::List { client_args } => list(&client_args).await?,
             UserCommand::Disable { name, client_args } => disable(name, &client_args).await?,
             UserCommand::Reset { name, client_args } => {
@@ -125,6 +135,13 @@ async fn invite(InviteArgs { name, role, cluster_wide, existing, client_args }: 
     let request = v1::InviteUserRequest { name, role: role_name(role), cluster_wide, existing };
     let send = async |client: &Client| client.invite_user(request).await;
     call_and_print(&client_args, "failed to invite the user", send, print_invitation).await
+}
+
+async fn show(name: &str, client_args: &ClientArgs) -> Result<()> {
+    let list = crate::call(client_args, "failed to list the users", Client::list_users).await?;
+    let user = list.users.into_iter().find(|user| user.name.eq_ignore_ascii_case(name));
+    let user = anyhow::Context::context(user, "there is no user with this name; see `dnc user list`")?;
+    client_args.output.print(&user, |user| print_table(&v1::UserList { users: vec![user.clone()] }))
 }
 
 async fn list(client_args: &ClientArgs) -> Result<()> {

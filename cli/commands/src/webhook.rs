@@ -83,6 +83,13 @@ enum Command {
         #[command(flatten)]
         generic: GenericOptions,
     },
+    /// Show a webhook and its state.
+    Show {
+        /// The webhook's name.
+        name: String,
+        #[command(flatten)]
+        client_args: ClientArgs,
+    },
     /// List the tenant's webhooks and their status.
     List(ClientArgs),
     /// Pause a webhook. Undelivered events are kept for up to a week.
@@ -133,7 +140,7 @@ enum Command {
         #[command(flatten)]
         webhook: WebhookNameArgs,
         /// A time such as 2026-12-20T14:30:00-05:00, or how long ago, such as 2h.
-        #[arg(long, value_name = "TIME")]
+        #[arg(long = "from", alias = "since", value_name = "TIME")]
         since: String,
     },
     /// Send every active opt-out, for a target that is new or has missed events.
@@ -248,6 +255,7 @@ pub fn run(args: WebhookArgs) -> crate::CommandFuture {
                     })
                     .await
             }
+            Command::Show { name, client_args } => show(&name, &client_args).await,
             Command::List(client_args) => list(&client_args).await,
             Command::Pause(webhook) => {
                 webhook.update(UpdateWebhookRequest { paused: Some(true), ..Default::default() }).await
@@ -315,6 +323,13 @@ fn read_secret(file: &Path) -> Result<String> {
     let secret = text.trim_start_matches('\u{feff}').trim();
     anyhow::ensure!(!secret.is_empty(), "{} is empty", file.display());
     Ok(secret.into())
+}
+
+async fn show(name: &str, client_args: &ClientArgs) -> Result<()> {
+    let list = crate::call(client_args, "failed to list the webhooks", Client::webhooks).await?;
+    let webhook = list.webhooks.iter().find(|webhook| webhook.name == name);
+    let webhook = anyhow::Context::context(webhook, "there is no webhook with this name; see `dnc webhook list`")?;
+    client_args.output.print(webhook, |webhook| print_table(std::slice::from_ref(webhook)))
 }
 
 async fn list(client_args: &ClientArgs) -> Result<()> {

@@ -4,7 +4,10 @@ use clap::Command;
 
 const EXAMPLES: &str = include_str!("examples.txt");
 /// The footer of the top-level help.
-const GETTING_STARTED: &str = "Getting started:\n  dnc dev\n  dnc check 201-555-0100\n  dnc help import";
+const GETTING_STARTED: &str = "Getting started:
+  dnc dev                    start a local cluster, which prints the next steps
+  dnc server --data-dir DIR  start a production server
+  dnc help COMMAND           show a command's options and examples";
 /// Maximum examples per command. A parent command would otherwise show those of all its subcommands.
 const MAX_EXAMPLES: usize = 4;
 

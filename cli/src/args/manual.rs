@@ -44,7 +44,7 @@ impl CompletionsArgs {
         // Buffer the script, because the generator panics on a broken pipe.
         let mut script = Vec::new();
         clap_complete::generate(self.shell, &mut grammar(), "dnc", &mut script);
-        output::line(String::from_utf8(script)?.trim_end()).map(|()| ExitCode::SUCCESS)
+        output::verbatim(String::from_utf8(script)?.trim_end()).map(|()| ExitCode::SUCCESS)
     }
 }
 
@@ -60,7 +60,7 @@ impl ManArgs {
             None => {
                 let mut page = Vec::new();
                 clap_mangen::Man::new(grammar()).render(&mut page)?;
-                output::line(String::from_utf8(page)?.trim_end())?;
+                output::verbatim(String::from_utf8(page)?.trim_end())?;
             }
         }
         Ok(ExitCode::SUCCESS)

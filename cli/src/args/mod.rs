@@ -1,6 +1,7 @@
 //! Command-line arguments.
 
 mod examples;
+mod groups;
 pub mod manual;
 #[cfg(test)]
 mod reference;
@@ -18,7 +19,7 @@ pub struct Args {
 
 /// All commands and flags, with their help.
 pub fn grammar() -> clap::Command {
-    examples::add_to(hide_empty_defaults(Args::command()))
+    groups::add_to(examples::add_to(hide_empty_defaults(Args::command())))
 }
 
 /// An empty default means that the flag is optional, so `[default: ""]` tells the user nothing.
@@ -107,6 +108,7 @@ pub enum Command {
     /// state listing.
     ///
     /// Exit codes: 0 on success, 1 on partial success (the output names what failed), 2 on failure.
+    #[command(visible_alias = "consent")]
     Exempt(dnc_commands::exempt::ExemptArgs),
     /// End the consent of numbers that have changed hands, with the FCC's Reassigned Numbers Database.
     ///
@@ -132,6 +134,10 @@ pub enum Command {
     /// on failure.
     #[command(subcommand)]
     Cluster(ClusterCommand),
+    /// Show the server, its lists, today's checks and what needs attention.
+    ///
+    /// Exit codes: 0 if no finding is critical, 1 if one is, 2 on failure.
+    Status(dnc_commands::args::ClientArgs),
     /// Show everything that needs attention, with the fix for each: lists, rollouts, webhooks, keys, backups and the
     /// cluster.
     ///

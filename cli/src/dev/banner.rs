@@ -68,7 +68,7 @@ try next:
   dnc import dnc-example.txt --list-date $(date -u +%F) --covers 201
   dnc check 201-555-0100 201-555-0123
   curl http://{http}/api/v1/dnc/check/2015550100
-  dnc suppress add 201-555-0123 --reason \"asked by phone\" --added-by me
+  dnc suppress add 201-555-0123 --reason \"asked by phone\" --by me
   dnc audit history 201-555-0123
 
 Press Ctrl-C to stop. The data is kept.

@@ -111,6 +111,7 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
         node_tls: certificates.load(Role::Node, None)?,
     };
     let public = flags.tls_cert.zip(flags.tls_key);
+    let has_own_ca = public.is_none();
     let tls = certificates
         .load(Role::Router, public.map(|(cert, key)| (cert, key, (!flags.behind_proxy).then(|| host.clone()))))?;
     tls.public_error()
@@ -126,6 +127,8 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
         grpc.address.port(),
         banner::integrations(integrations.listeners(options.integrations.tls, options.resp.tls))
     );
+    let banner =
+        format!("{banner}\n\n{}", command_line_help(&dir, grpc.address, has_own_ca.then_some("localhost"), &host));
     let listeners = dnc_router::Listeners { grpc: grpc.listener, http: http.listener, integrations, tls };
 
     let (signaled, mut restarts) = (shutdown::on_signals()?, false);
@@ -168,6 +171,18 @@ pub async fn run(flags: Flags) -> Result<ExitCode> {
             .context("failed to restart");
     }
     Ok(code)
+}
+
+/// How to connect the `dnc` command. `local_name` is set if the server has its own certificate, which covers that name.
+fn command_line_help(dir: &ServerDir, grpc: std::net::SocketAddr, local_name: Option<&str>, host: &str) -> String {
+    let file = |name| shlex::try_quote(&dir.path().join(name).to_string_lossy()).unwrap_or_default().into_owned();
+    let ca = local_name.map(|_| format!(" DNC_CA={}", file("ca.crt"))).unwrap_or_default();
+    let name = local_name.filter(|_| grpc.ip().is_unspecified()).unwrap_or(host);
+    format!(
+        "To use the command line on this machine:\n\n  export DNC_ROUTER=https://{name}:{}{ca} DNC_KEY_FILE={}\n  dnc status",
+        grpc.port(),
+        file("admin.key")
+    )
 }
 
 /// The allocator returns freed memory only during later allocations, so an idle server would keep what its last import used.

@@ -1,5 +1,7 @@
 // The request of each operation, and the validation of its response.
 
+import { randomUUID } from 'node:crypto';
+
 import type { Response } from 'undici';
 
 import { isObject, parseObject, responseError, type JsonObject } from './errors.js';
@@ -9,9 +11,14 @@ import type {
   BulkAnswer,
   BulkCheck,
   Check,
+  Consent,
+  Exemption,
+  GateDecision,
   MadeCalls,
   NewSuppression,
+  NotDialed,
   RecordedCalls,
+  ReleasedAttempt,
   ScrubQuery,
 } from './models.js';
 import type { Policy, Timeouts } from './retry.js';
@@ -90,17 +97,40 @@ export function checkBulk(request: BulkCheck, { failoverMs, checkMs }: Timeouts)
   };
 }
 
-export function gate({ phone_number, ...parameters }: Check, { failoverMs, checkMs }: Timeouts): Call<boolean> {
+export function gate({ phone_number, ...parameters }: Check, { failoverMs, checkMs }: Timeouts): Call<GateDecision> {
   return {
     path: `${API}/gate/${encodeURIComponent(phone_number)}?${query(parameters)}`,
     policy: { failoverMs, totalMs: checkMs },
     read(response, body) {
+      const verdict = response.headers.get('dnc-verdict') ?? undefined;
+      const warnings = response.headers.get('dnc-warnings')?.split(',') ?? [];
       // The header distinguishes the gate from a proxy or another service that returns 204.
-      if (response.status === 204 && response.headers.has('dnc-verdict')) return true;
+      if (response.status === 204 && verdict !== undefined) return { allowed: true, verdict, warnings };
       const error = responseError(response, body);
-      if (error.code === 'call-stopped') return false;
-      throw error;
+      if (error.code !== 'call-stopped') throw error;
+      // Routers before release 0.5 send no parameters.
+      return { verdict, ...error.problem?.params, allowed: false, warnings };
     },
+  };
+}
+
+export function recordConsent({ basis, ...consent }: Consent, timeouts: Timeouts): Call<Exemption> {
+  if (!['consent', 'express_consent'].includes(basis)) {
+    throw new TypeError('basis must be consent (written) or express_consent');
+  }
+  return {
+    // Routers before release 0.5 know only the name `ground`.
+    ...json('/exemptions', { ...consent, ground: basis }, { 'idempotency-key': randomUUID() }),
+    policy: { failoverMs: timeouts.failoverMs, totalMs: timeouts.optOutMs },
+    read: jsonReader(201, (document) => typeof document.exemption_id === 'string'),
+  };
+}
+
+export function notDialed(request: NotDialed, { failoverMs, optOutMs }: Timeouts): Call<ReleasedAttempt> {
+  return {
+    ...json('/calls/not-dialed', request, { 'idempotency-key': randomUUID() }),
+    policy: { failoverMs, totalMs: optOutMs },
+    read: jsonReader(200, (document) => typeof document.released === 'boolean'),
   };
 }
 

@@ -71,7 +71,22 @@ export class Client {
 
   /** Resolves to whether the gate allows the call. */
   async gate(request: models.Check): Promise<boolean> {
+    return (await this.gateDecision(request)).allowed;
+  }
+
+  /** Like `gate`, but also returns why. Call only if `allowed` is true. */
+  async gateDecision(request: models.Check): Promise<models.GateDecision> {
     return this.#send(calls.gate(request, this.#timeouts));
+  }
+
+  /** Reports that a call that the gate allowed was not dialed, so that it does not count as an attempt. */
+  async notDialed(request: models.NotDialed): Promise<models.ReleasedAttempt> {
+    return this.#send(calls.notDialed(request, this.#timeouts));
+  }
+
+  /** Records a consent, which needs `consent:write`. It never overrides an opt-out. */
+  async recordConsent(consent: models.Consent): Promise<models.Exemption> {
+    return this.#send(calls.recordConsent(consent, this.#timeouts));
   }
 
   /** Records an opt-out. After a retryable error, call again with the error's `idempotencyKey`. */

@@ -1,6 +1,8 @@
-"""A voice agent that uses the gate before it dials, records an opt-out during the call, and reports the call afterward.
+"""A voice agent that records consent, uses the gate before it dials, records an opt-out during the call, and reports the call.
 
 Opt-outs and reports are files in an outbox directory until dnc acknowledges them, so an outage or a crash does not lose them.
+
+To try it without a phone platform: python voice_agent.py URL KEY_FILE CA_FILE NUMBER
 """
 
 import asyncio
@@ -8,10 +10,11 @@ import json
 import logging
 import os
 import re
+import sys
 import time
 import uuid
 from collections.abc import Awaitable, Callable, Mapping
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime
 from pathlib import Path
 
 from dnc_client import AsyncClient, DncError
@@ -33,6 +36,10 @@ class VoiceAgent:
         self._dnc, self._outbox = dnc, outbox
         self._deliveries: set[asyncio.Task[None]] = set()
         outbox.mkdir(mode=0o700, parents=True, exist_ok=True)
+
+    async def record_consent(self, number: str, signed_on: date, proof: str) -> None:
+        """Records the written consent that an AI sales call needs. `proof` says where the signed form is stored."""
+        await self._dnc.record_consent(phone_number=number, basis="consent", since=signed_on.isoformat(), proof=proof, granted_by="voice-agent")
 
     async def call(self, number: str, talk: Talk) -> bool:
         """Calls a number in E.164 format if that is allowed, and returns whether it did."""
@@ -83,10 +90,16 @@ class VoiceAgent:
         if any(self._outbox.glob(f"{request['phone_number']}.*.opt-out")):
             return False
         try:
-            return await self._dnc.gate(**request)
+            decision = await self._dnc.gate_decision(**request)
         except DncError as error:
             log.warning("not calling, because the gate failed: %s", error.code or "no valid response")
             return False
+        # A policy in `report` mode only warns, but the call could still be unlawful.
+        if decision.allowed and decision.warnings:
+            log.warning("calling despite: %s", ", ".join(decision.warnings))
+        if not decision.allowed:
+            log.info("not calling: %s; next allowed: %s", decision.cause, decision.next_allowed or "unknown")
+        return decision.allowed
 
     def _store(self, name: str, request: Mapping[str, object]) -> Path:
         partial = self._outbox / f"{name}.partial"
@@ -115,3 +128,21 @@ class VoiceAgent:
         except DncError as error:
             # Alert on this. A rejected request also stays, and is sent once the key or the file is fixed.
             log.error("a %s file stays in the outbox: %s", path.suffix, error.code or "no valid response")
+
+
+async def main(url: str, key_file: str, ca_file: str, number: str) -> None:
+    async def talk(number: str, opt_out: OptOut) -> str:
+        # Dial `number` with your platform, and give the model `opt_out` as a tool.
+        return "answered"
+
+    async with AsyncClient(url, api_key=Path(key_file).read_text(), ca_file=ca_file) as dnc:
+        agent = VoiceAgent(dnc, outbox=Path("outbox"))
+        await agent.flush()
+        await agent.record_consent(number, signed_on=date.today(), proof="https://crm.example/forms/81")
+        print("called" if await agent.call(number, talk) else "not called")
+
+
+if __name__ == "__main__":
+    logging.basicConfig(format="%(message)s")
+    log.setLevel(logging.INFO)
+    asyncio.run(main(*sys.argv[1:]))

@@ -1,4 +1,4 @@
-//! Bulk writes of exemptions: business relationships or written consent that override a number's listing.
+//! Consents, and bulk writes of exemptions: business relationships or written consent that override a number's listing.
 
 use dnc_proto::v1;
 use dnc_proto::v1::exemption_service_client::ExemptionServiceClient;
@@ -7,9 +7,35 @@ use tonic::transport::Channel;
 use super::bulk_outcome::count_unresolved;
 use super::{Client, Error, MAX_RESPONSE_BYTES, ensure_request_id, to_write_error};
 
+/// A person's consent to be called.
+#[derive(Clone)]
+pub struct Consent {
+    /// The number that may be called.
+    pub phone_number: String,
+    /// Only a written consent allows automated marketing calls, or overrides a listing.
+    pub is_written: bool,
+    /// The day on which it was given, as YYYY-MM-DD.
+    pub since: String,
+    /// Where the signed form or the recording is stored.
+    pub proof: String,
+    /// The person or system that records it.
+    pub granted_by: String,
+    /// The only brand that it applies to, or empty for all.
+    pub brand: String,
+}
+
 // === impl Client ===
 
 impl Client {
+    /// Records a consent, which needs `consent:write`. [`Client::grant_exemption`] takes more fields.
+    pub async fn record_consent(&self, consent: Consent) -> Result<v1::Exemption, Error> {
+        let Consent { phone_number, is_written, since, proof, granted_by, brand } = consent;
+        let ground = if is_written { "consent" } else { "express_consent" }.into();
+        let request =
+            v1::GrantExemptionRequest { phone_number, ground, since, proof, granted_by, brand, ..Default::default() };
+        self.grant_exemption(request).await
+    }
+
     /// Grants many exemptions, and returns a result per number. Generates `request_id` if it is empty.
     pub async fn bulk_grant_exemptions(
         &self,

@@ -65,6 +65,7 @@ use uuid::Uuid;
 pub use self::attempts::pushback;
 use self::attempts::{AttemptResponse, CallError, Policy, RouterPool};
 pub use self::events::Events;
+pub use self::exempt::Consent;
 pub use self::gate::{Gate, Stopped};
 
 /// The response size limit. It fits the largest bulk check with extensive evidence.

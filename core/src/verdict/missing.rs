@@ -280,7 +280,7 @@ impl MissingList {
             ListFault::NoRegistry => {
                 let kind = self.kind;
                 return format!(
-                    "create one and load its list: dnc registry create NAME --type {kind} --jurisdiction CODE"
+                    "create one and load its list: dnc registry add NAME --type {kind} --jurisdiction CODE"
                 );
             }
             ListFault::NotSubscribed => {

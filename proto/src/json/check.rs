@@ -15,60 +15,68 @@ use crate::v1::{
 #[derive(Serialize, ToSchema)]
 #[schema(as = Answer)]
 pub struct CheckAnswer<'a> {
-    /// The number in E.164 format. For an invalid number, the input, which may be truncated.
+    /// For reference: the number in E.164 format. For an invalid number, the input, which may be truncated.
     phone_number: &'a str,
-    /// `CLEAR`, `LISTED` or `UNKNOWN`; null if the number could not be checked.
+    /// Explains `may_call`: `CLEAR`, `LISTED` or `UNKNOWN`; null if the number could not be checked.
     #[schema(pattern = "^(CLEAR|LISTED|UNKNOWN)$")]
     verdict: Option<&'static str>,
-    /// Why the verdict is UNKNOWN.
+    /// Explains `may_call`: why the verdict is UNKNOWN.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(schema_with = cause_schema)]
     unknown_cause: Option<&'static str>,
-    /// True only if the verdict is CLEAR.
+    /// **Act on this field: call only if it is true.** It includes the lists, opt-outs, rules and enforced policies.
     may_call: bool,
-    /// Whether the number must not be called. True for every result except CLEAR, so a client that reads only this
-    /// field fails closed. `reasons` shows whether the number is listed or could not be verified.
+    /// The opposite of `may_call`, for older clients. It is also true for UNKNOWN, so do not copy such numbers to a
+    /// permanent DNC list.
     on_dnc_list: bool,
-    /// Why the number must not be called: the reasons for LISTED, most serious first; `unknown_` followed by the cause;
-    /// or the error code for an invalid number.
+    /// Explains `may_call`: the reasons for LISTED, most serious first; `unknown_` followed by the cause; or the
+    /// error code for an invalid number.
     reasons: Vec<&'a str>,
-    /// The registries that list the number.
+    /// Explains `may_call`: the registries that list the number.
     sources: Vec<&'a str>,
+    /// For your records: the lists, opt-outs and rules behind the verdict.
     evidence: &'a [Evidence],
+    /// Explains `may_call`: the consent or business relationship that overrides a listing.
     #[serde(skip_serializing_if = "Option::is_none")]
     exemption: Option<&'a LiftingExemption>,
-    /// The missing or outdated lists that make the verdict UNKNOWN.
+    /// Explains `may_call`: the missing or outdated lists that make the verdict UNKNOWN.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     missing: &'a [MissingList],
-    /// What the verdict depends on that a client might not expect, such as a waiver.
+    /// For people: what the verdict depends on that a client might not expect, such as a waiver.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     notes: &'a [String],
-    /// The same as `notes`, with codes and parameters.
+    /// For your records: the same as `notes`, with codes and parameters.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     diagnostics: &'a [crate::v1::Diagnostic],
-    /// The verdict of the lists, opt-outs and rules alone. It is CLEAR when an enforced policy makes `verdict` UNKNOWN.
+    /// Do not act on this: the verdict of the lists, opt-outs and rules alone. It is CLEAR even when an enforced policy
+    /// forbids the call.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(pattern = "^(CLEAR|LISTED|UNKNOWN)$")]
     list_verdict: Option<&'static str>,
-    /// The findings of the state rules. Absent if there are none, that policy is off, or the lists forbid the call.
+    /// Explains `may_call`, or warns in `report` mode: the findings of the state rules. Absent if there are none, that
+    /// policy is off, or the lists forbid the call.
     #[serde(skip_serializing_if = "Option::is_none")]
     state_rules: Option<&'a crate::v1::StateRulesCheck>,
-    /// The attempt limit. Absent if that policy is off, no limit applies, or the call is not allowed anyway.
+    /// Explains `may_call`, or warns in `report` mode: the attempt limit. Absent if that policy is off, no limit applies,
+    /// or the call is not allowed anyway.
     #[serde(skip_serializing_if = "Option::is_none")]
     attempts: Option<&'a crate::v1::AttemptsCheck>,
-    /// The calling hours, unless that policy is off.
+    /// Explains `may_call`, or warns in `report` mode: the calling hours, unless that policy is off.
     #[serde(skip_serializing_if = "Option::is_none")]
     hours: Option<&'a CallingHours>,
-    /// The consent, unless that policy is off or the number could not be looked up.
+    /// Explains `may_call`, or warns in `report` mode: the consent, unless that policy is off or the number could not be
+    /// looked up.
     #[serde(skip_serializing_if = "Option::is_none")]
     consent: Option<&'a ConsentCheck>,
-    /// The catalog revision used to evaluate the number.
+    /// For your records: the catalog revision used to evaluate the number.
     revision: u64,
+    /// For your records: the time of the check.
     #[serde(skip_serializing_if = "Option::is_none")]
     checked_at: Option<Timestamp>,
+    /// For your records: the request's call ID.
     #[serde(skip_serializing_if = "Option::is_none")]
     call_id: Option<&'a str>,
-    /// Why the number could not be checked.
+    /// Explains `may_call`: why the number could not be checked.
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<&'a str>,
 }
@@ -97,7 +105,7 @@ fn cause_schema() -> ObjectBuilder {
     ObjectBuilder::new()
         .schema_type(Type::String)
         .pattern(Some(pattern))
-        .description(Some("Why the verdict is UNKNOWN."))
+        .description(Some("Explains `may_call`: why the verdict is UNKNOWN."))
 }
 
 /// The entry in `reasons` for an UNKNOWN verdict with this cause.

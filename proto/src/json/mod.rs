@@ -28,7 +28,7 @@ pub use self::import::ImportResult;
 pub use self::registry::{NewRegistry, RegistryBody, RegistryChange, RegistrySettings};
 pub use self::sync::StartedSync;
 pub use self::tenant::{Holds, NewRequires, Requires};
-pub use self::texts::{AREA_PATTERN, AreaText, ID_PATTERN, IdText, NameText, PHONE_PATTERN, PhoneText};
+pub use self::texts::{AREA_PATTERN, AreaText, ID_PATTERN, IdText, NameText, PhoneText};
 pub use self::version::Version;
 
 /// Implements `Serialize` and `ToSchema` for `v1` messages by delegating to this module's types of the same names.

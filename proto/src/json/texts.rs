@@ -2,7 +2,7 @@
 
 use serde_json::json;
 use utoipa::openapi::RefOr;
-use utoipa::openapi::schema::{ObjectBuilder, Schema, SchemaType, Type};
+use utoipa::openapi::schema::{ObjectBuilder, Schema, SchemaFormat, SchemaType, Type};
 use utoipa::{PartialSchema, ToSchema};
 
 /// Defines a marker type whose schema describes one string format.
@@ -33,17 +33,29 @@ macro_rules! text {
     };
 }
 
-text!(
-    /// A phone number: E.164, or 10 North American digits with an optional leading 1.
-    ///
-    /// The parser also accepts spaces, dots, hyphens, slashes and parentheses between digits, although the pattern does
-    /// not. Ambiguous input is rejected.
-    PhoneText as "PhoneNumber",
-    32,
-    PHONE_PATTERN,
-    "+12015550100",
-    "A phone number in E.164 format, or a 10-digit North American number."
-);
+/// A phone number. It has a format instead of a pattern, because generated clients would enforce a pattern, and none
+/// describes all the punctuation that the parser accepts.
+pub struct PhoneText;
+
+impl PartialSchema for PhoneText {
+    fn schema() -> RefOr<Schema> {
+        ObjectBuilder::new()
+            .schema_type(SchemaType::Type(Type::String))
+            .description(Some(
+                "A phone number in E.164 format, or a North American one such as (201) 555-0100. Responses use E.164.",
+            ))
+            .max_length(Some(32))
+            .format(Some(SchemaFormat::Custom("phone-number".into())))
+            .examples([json!("+12015550100")])
+            .into()
+    }
+}
+
+impl ToSchema for PhoneText {
+    fn name() -> std::borrow::Cow<'static, str> {
+        "PhoneNumber".into()
+    }
+}
 
 text!(
     /// The ID of a request, or of an entry that it created. The parser also accepts dashes in other positions.
@@ -74,36 +86,10 @@ text!(
      as US, US-TX or CA-ON, means all of its area codes."
 );
 
-/// Regex fragments for the 2-digit (except Italy's) and 3-digit country codes, shared by `PHONE_PATTERN` and
-/// `AREA_PATTERN`.
-macro_rules! codes {
-    (two) => {
-        "(?:2[07]|3[0-46]|4[013-9]|5[1-8]|6[0-6]|8[1246]|9[0-58])"
-    };
-    (three) => {
-        "(?:2[1-689]|3[578]|42|5[09]|6[7-9]|8[035789]|9[679])[0-9]"
-    };
-}
-
-/// The regex for [`PhoneText`]. It requires an E.164 country code, and allows a trunk prefix after it only where the
-/// prefix is part of the number.
-pub const PHONE_PATTERN: &str = concat!(
-    r"^(?:(?:\+?1)?[2-9][0-8][0-9](?:[2-9][02-9][0-9]|[2-9]1[02-9])[0-9]{4}",
-    r"|\+(?:7[1-9][0-9]{5,13}|39[0-9]{5,13}|(?:225|229|24[12]|37[89])[0-9]{4,12}",
-    "|",
-    codes!(two),
-    "[1-9][0-9]{4,12}",
-    "|",
-    codes!(three),
-    "[1-9][0-9]{3,11}))$"
-);
-
 /// The regex for [`AreaText`].
 pub const AREA_PATTERN: &str = concat!(
     r"^(?:[0-9]{3}|\+?1[0-9]{3}|\+(?:7|39|",
-    codes!(two),
-    "|",
-    codes!(three),
+    "(?:2[07]|3[0-46]|4[013-9]|5[1-8]|6[0-6]|8[1246]|9[0-58])|(?:2[1-689]|3[578]|42|5[09]|6[7-9]|8[035789]|9[679])[0-9]",
     ")|US(?:-(?:A[KLRSZ]|C[AOT]|D[CE]|FL|G[AU]|HI|I[ADLN]|K[SY]|LA|M[ADEINOPST]|N[CDEHJMVY]|O[HKR]|P[AR]|RI|S[CD]|T[NX]|UT",
     "|V[AIT]|W[AIVY]))?|CA(?:-(?:AB|BC|MB|N[BLSTU]|ON|PE|QC|SK|YT))?)$"
 );

@@ -19,7 +19,8 @@ use crate::{HANDSHAKE_TIMEOUT, error_chain, material, rejection};
 /// A file of CA certificates for verifying routers. It is reread for each connection, so it can be replaced at runtime.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CaFile {
-    path: Arc<Path>,
+    /// `None` stands for the system's CAs.
+    path: Option<Arc<Path>>,
     /// If set, servers with any other role are rejected.
     role: Option<Role>,
 }
@@ -38,7 +39,12 @@ pub enum Protocol {
 impl CaFile {
     /// Trusts the CAs in the PEM file at `path`.
     pub fn new(path: impl Into<PathBuf>) -> CaFile {
-        CaFile { path: path.into().into(), role: None }
+        CaFile { path: Some(path.into().into()), role: None }
+    }
+
+    /// Trusts the operating system's CAs, or those in `SSL_CERT_FILE` and `SSL_CERT_DIR`.
+    pub fn system() -> CaFile {
+        CaFile { path: None, role: None }
     }
 
     /// Requires the server to have `role`. Connections to other processes of the cluster fail.
@@ -84,13 +90,20 @@ impl CaFile {
     }
 
     async fn config(&self) -> io::Result<rustls::ClientConfig> {
+        let Some(path) = &self.path else {
+            let mut roots = rustls::RootCertStore::empty();
+            roots.add_parsable_certificates(
+                tokio::task::spawn_blocking(rustls_native_certs::load_native_certs).await?.certs,
+            );
+            return Ok(material::client_builder(&Arc::new(roots)).with_no_client_auth());
+        };
         let ca_error = |error: String| {
             io::Error::new(
                 io::ErrorKind::InvalidInput,
-                format!("failed to read the CA file {}: {error}", self.path.display()),
+                format!("failed to read the CA file {}: {error}", path.display()),
             )
         };
-        let text = tokio::fs::read(&self.path).await.map_err(|error| ca_error(error.to_string()))?;
+        let text = tokio::fs::read(path).await.map_err(|error| ca_error(error.to_string()))?;
         let authorities = Certificate::parse_pem(&text).map_err(|error| ca_error(error_chain(&error)))?;
         let roots = material::root_store(&authorities).map_err(|error| ca_error(error.to_string()))?;
         Ok(material::client_builder(&Arc::new(roots)).with_no_client_auth())

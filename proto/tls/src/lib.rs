@@ -18,6 +18,7 @@ mod files;
 mod identity;
 #[cfg(feature = "issue")]
 pub mod issue;
+mod loopback;
 mod material;
 mod permission;
 mod plaintext;
@@ -43,6 +44,7 @@ pub use self::certificate::{AuthenticatedPeer, Certificate, ParseCertificateErro
 pub use self::connection::{Connection, ConnectionInfo, peer};
 pub use self::files::{LoadError, PemFiles};
 pub use self::identity::{Identity, ParseIdentityError, ParseProcessRoleError, Role};
+pub use self::loopback::connect_unverified_loopback;
 pub use self::permission::require_role;
 pub use self::plaintext::TlsMode;
 pub use self::source::CertificateSource;

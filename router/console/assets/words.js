@@ -6,6 +6,7 @@ import { placeName, stateName, US_STATES } from './places.js';
 /** @type {Record<string, { name: string, about: string }>} */
 export const ROLES = {
   telephony: { name: 'Agent', about: 'checks numbers and adds opt-outs; also for dialers' },
+  consent: { name: 'Agent with consent', about: 'like Agent; through the API, also records consents' },
   compliance: {
     name: 'Compliance',
     about: 'manages opt-outs, exemptions and reports; uploads DNC lists only if cluster-wide',

@@ -1347,7 +1347,7 @@ declare namespace Api {
     name: string;
     overdue: boolean;
   }
-  type Holds = Everything | Record<string, Areas>;
+  type Holds = unknown;
   interface Requires {
     federal: boolean;
     registries: Record<string, Areas>;
@@ -1720,8 +1720,7 @@ declare namespace Api {
     result?: string;
     state: string;
   }
-  type Everything = "everything";
-  type Areas = All | SomeAreas;
+  type Areas = unknown;
   interface AttemptsCheck {
     allowed: boolean;
     max: number;
@@ -1786,6 +1785,4 @@ declare namespace Api {
     kind: string;
     label: string;
   }
-  type All = "all";
-  type SomeAreas = Array<Area>;
 }

@@ -37,6 +37,28 @@ pub fn discover(binary: &Path) -> Result<Commands> {
     Ok(commands)
 }
 
+/// Finds which of an earlier release's commands and flags a binary accepts, even if its help no longer lists them.
+pub fn probe(binary: &Path, before: &Commands) -> Result<Commands> {
+    let mut commands = Commands::new();
+    for (path, released) in before {
+        let words = Vec::from_iter(path.split_whitespace().map(str::to_owned));
+        let Ok(help) = help(binary, &words) else { continue };
+        let mut usage = Usage::from_help(&help);
+        for flag in Vec::from_iter(released.flags.difference(&usage.flags).cloned()) {
+            let output = Command::new(binary).args(&words).args([&flag, "--help"]).output().context("run --help")?;
+            let error = String::from_utf8_lossy(&output.stderr);
+            // This error names the flag that an alias stands for.
+            let name = error.split_once("a value is required for '").and_then(|(_, rest)| rest.split(' ').next());
+            if let Some(name) = name.or(output.status.success().then_some(&flag)) {
+                usage.aliases.insert(flag.clone(), name.into());
+                usage.flags.insert(flag);
+            }
+        }
+        commands.insert(path.clone(), usage);
+    }
+    Ok(commands)
+}
+
 /// Parses the output of [`write`].
 pub fn read(text: &str) -> Result<Commands> {
     let line = |line: &str| {
@@ -94,7 +116,8 @@ fn help(binary: &Path, path: &[String]) -> Result<String> {
 
 /// Returns the subcommands in a help text, except the built-in `help`.
 fn subcommands(help: &str) -> impl Iterator<Item = &str> {
-    let listed = help.lines().skip_while(|line| *line != "Commands:").skip(1).take_while(|line| !line.is_empty());
+    let is_list = |section: &&str| section.lines().next().is_some_and(|heading| heading.ends_with("ommands:"));
+    let listed = help.split("\n\n").filter(is_list).flat_map(str::lines);
     // Skip the continuation lines of long descriptions, which are indented further.
     let names = listed.filter_map(|line| line.strip_prefix("  ").filter(|rest| !rest.starts_with(' ')));
     names.filter_map(|line| line.split_whitespace().next()).filter(|name| *name != "help")

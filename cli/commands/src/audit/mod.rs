@@ -4,6 +4,7 @@ mod evidence;
 mod manage;
 pub mod omissions;
 mod records;
+mod sentences;
 pub mod verify;
 
 use std::process::ExitCode;

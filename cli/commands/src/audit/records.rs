@@ -239,7 +239,10 @@ impl HistoryArgs {
         let records =
             fetch_history(&connect(&self.client_args)?, &self.time_range.into_filter(self.number), &omissions).await?;
         let document = json!({ "records": records, "omissions": omissions.finish(self.strict)? });
-        self.client_args.output.print_list(&document, &records, |_| print_table(&records))
+        self.client_args.output.print_list(&document, &records, |_| {
+            output::line(if records.is_empty() { "no records" } else { "TIME (UTC)           WHAT" })?;
+            records.iter().map(super::sentences::describe).try_for_each(output::line)
+        })
     }
 }
 

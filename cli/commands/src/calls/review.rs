@@ -39,8 +39,8 @@ pub struct ReviewArgs {
     /// Where the supporting document is, such as a ticket or a URL.
     #[arg(long, value_name = "TEXT")]
     reference: String,
-    /// The person who reviews.
-    #[arg(long, value_name = "NAME")]
+    /// The person who reviews. Default: the API key's name, or your login name.
+    #[arg(id = crate::author::ID, long = "by", alias = "reviewed-by", value_name = "NAME", default_value = "")]
     reviewed_by: String,
     #[command(flatten)]
     client_args: ClientArgs,

@@ -34,6 +34,7 @@ pub struct ContextArgs {
 #[derive(Subcommand)]
 enum ContextCommand {
     /// Save a connection, replacing any context with the same name.
+    #[command(name = "add", alias = "save")]
     Save {
         /// Context name.
         name: String,

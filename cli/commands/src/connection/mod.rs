@@ -79,8 +79,13 @@ impl ConnectionSettings {
         }
     }
 
+    /// Only if all routers have `https://`, because with a CA, an address without a scheme would use TLS too.
+    pub(crate) fn uses_system_cas(&self) -> bool {
+        self.ca.is_none() && self.routers.iter().all(|router| router.starts_with("https://"))
+    }
+
     fn client(&self) -> Result<Client> {
-        let ca = self.ca.as_ref().map(CaFile::new);
+        let ca = self.ca.as_ref().map(CaFile::new).or(self.uses_system_cas().then(CaFile::system));
         let mut client = Client::trusting(&self.routers, ca.as_ref())?.on_default_tenant(warn_of_default_tenant);
         if let Some(tenant) = &self.tenant {
             client = client.for_tenant(tenant)?;

@@ -27,8 +27,8 @@ pub struct ExemptImportArgs {
     /// System that the file comes from, such as a store or CRM. Use the same name for each import.
     #[arg(long, value_name = "NAME")]
     source: String,
-    /// Person or system that records the exemptions.
-    #[arg(long, value_name = "NAME")]
+    /// Person or system that records the exemptions. Default: the API key's name, or your login name.
+    #[arg(id = crate::author::ID, long = "by", alias = "granted-by", value_name = "NAME", default_value = "")]
     granted_by: String,
     /// Basis for the dates in the `since` column, for rows without a `ground` value.
     #[arg(long = "basis", visible_alias = "ground", value_name = "BASIS", value_enum)]
@@ -125,7 +125,10 @@ impl ExemptImportArgs {
         }
         format.print(&result_json(tally, rows), |_| {
             if withdrawals_only {
-                return output::line(format_args!("{} exemptions withdrawn, none granted", thousands(tally.removed)));
+                return output::line(format_args!(
+                    "{} withdrawn, none granted",
+                    output::counted(tally.removed, "exemption")
+                ));
             }
             print_result(tally, rows)
         })?;
@@ -151,7 +154,11 @@ fn dry_run_json(tally: &UploadTally, rows: u64) -> Value {
 
 fn print_dry_run(tally: &UploadTally, rows: u64) -> Result<()> {
     print_failures(tally)?;
-    output::line(format_args!("{} exemptions, {} would be withdrawn", thousands(rows), thousands(tally.removed)))?;
+    output::line(format_args!(
+        "{}, {} would be withdrawn",
+        output::counted(rows, "exemption"),
+        thousands(tally.removed)
+    ))?;
     if let Some(effect) = tally.effect {
         output::line(format_args!("{} would apply", thousands(effect.applied)))?;
         print_counts(&[
@@ -191,7 +198,7 @@ fn print_result(tally: &UploadTally, rows: u64) -> Result<()> {
         (tally.extra, "active but not in the file: another import of this source overlapped; run this one again"),
         (tally.missing, "ended during the import by an opt-out, a revocation or another import of this source"),
     ])?;
-    output::line(format_args!("{} of {} exemptions imported", thousands(tally.acknowledged), thousands(rows)))
+    output::line(format_args!("{} of {} imported", thousands(tally.acknowledged), output::counted(rows, "exemption")))
 }
 
 fn print_failures(tally: &UploadTally) -> Result<()> {

@@ -32,11 +32,13 @@ pub struct ExemptArgs {
 #[derive(Subcommand)]
 enum ExemptCommand {
     /// Record an established business relationship (EBR) or written consent for a number.
+    #[command(name = "add", alias = "grant")]
     Grant(GrantArgs),
     /// Revoke a number's exemptions. They stop applying to checks as soon as the command succeeds.
+    #[command(name = "remove", alias = "revoke")]
     Revoke(RevokeArgs),
-    /// List a number's exemptions, including those that have ended.
-    List(ListArgs),
+    /// Show a number's exemptions, including those that have ended.
+    Show(ShowArgs),
     /// Import exemptions from a file that contains only numbers that may be called
     ///
     /// The file needs a phone column and a date column: purchase_date, inquiry_date or
@@ -47,11 +49,12 @@ enum ExemptCommand {
     ///   phone_number,purchase_date
     ///   201-555-0100,2026-10-01
     ///
-    ///   dnc exempt import customers.csv --source shop --granted-by crm --replace
+    ///   dnc exempt import customers.csv --source shop --by crm --replace
     #[command(verbatim_doc_comment)]
     Import(import::ExemptImportArgs),
-    /// Search exemptions, ordered by phone number.
-    Search(search::ExemptSearchArgs),
+    /// List or search exemptions, ordered by phone number.
+    #[command(alias = "search")]
+    List(search::ExemptSearchArgs),
     /// Export all active exemptions to a file that `import` can read.
     Export(search::ExemptExportArgs),
 }
@@ -94,8 +97,8 @@ struct GrantArgs {
     /// Free-text notes.
     #[arg(long, value_name = "TEXT", default_value = "")]
     notes: String,
-    /// Person or system that records the exemption.
-    #[arg(long, value_name = "NAME")]
+    /// Person or system that records the exemption. Default: the API key's name, or your login name.
+    #[arg(id = crate::author::ID, long = "by", alias = "granted-by", value_name = "NAME", default_value = "")]
     granted_by: String,
     /// Grant the exemption even if it is dated on or before an opt-out or revocation. Use this if it came later on the
     /// same day, or if the opt-out or revocation was a mistake.
@@ -115,8 +118,8 @@ struct RevokeArgs {
     /// Reason for the revocation.
     #[arg(long)]
     reason: String,
-    /// Person or system that revokes the exemptions.
-    #[arg(long, value_name = "NAME", default_value = "")]
+    /// Person or system that revokes the exemptions. Default: the API key's name, or your login name.
+    #[arg(id = crate::author::ID, long = "by", alias = "revoked-by", value_name = "NAME", default_value = "")]
     revoked_by: String,
     /// Revoke only the exemption with this ID and, if it is a consent, the other consents for its brand. Repeatable.
     #[arg(long, value_name = "ID")]
@@ -129,7 +132,7 @@ struct RevokeArgs {
 }
 
 #[derive(clap::Args)]
-struct ListArgs {
+struct ShowArgs {
     /// Phone number.
     number: String,
     #[command(flatten)]
@@ -173,9 +176,9 @@ pub fn run(args: ExemptArgs) -> crate::CommandFuture {
         match args.command {
             ExemptCommand::Grant(grant) => self::grant(grant).await?,
             ExemptCommand::Revoke(revoke) => self::revoke(revoke).await?,
-            ExemptCommand::List(list) => self::list(list).await?,
+            ExemptCommand::Show(args) => show(args).await?,
             ExemptCommand::Import(import) => return import.run().await,
-            ExemptCommand::Search(search) => return search.run().await,
+            ExemptCommand::List(search) => return search.run().await,
             ExemptCommand::Export(export) => return export.run().await,
         }
         Ok(ExitCode::SUCCESS)
@@ -250,7 +253,7 @@ async fn revoke(args: RevokeArgs) -> Result<()> {
     })
 }
 
-async fn list(args: ListArgs) -> Result<()> {
+async fn show(args: ShowArgs) -> Result<()> {
     let request = ListExemptionsRequest { phone_number: args.number };
     let send = async |client: &Client| client.list_exemptions(request).await;
     let response = call(&args.client_args, "failed to list the exemptions", send).await?;

@@ -1,4 +1,4 @@
-//! `dnc exempt search` and `dnc exempt export`. An exemption is a business relationship or consent that overrides a
+//! `dnc exempt list` and `dnc exempt export`. An exemption is a business relationship or consent that overrides a
 //! listing. The API calls its legal basis `ground`.
 
 use std::ops::ControlFlow;
@@ -20,6 +20,9 @@ use crate::{connect, output};
 
 #[derive(clap::Args)]
 pub struct ExemptSearchArgs {
+    /// The earlier form of `dnc exempt show`.
+    #[arg(hide = true, conflicts_with_all = ["prefix", "source", "basis", "ended", "limit", "cursor", "all"])]
+    number: Option<String>,
     /// Only numbers that start with these digits: +4420, 1201, 201555.
     #[arg(long, value_name = "DIGITS", default_value = "")]
     prefix: String,
@@ -70,6 +73,11 @@ impl FilterArgs {
 
 impl ExemptSearchArgs {
     pub async fn run(self) -> Result<ExitCode> {
+        if let Some(number) = self.number {
+            return super::show(super::ShowArgs { number, client_args: self.client_args })
+                .await
+                .map(|()| ExitCode::SUCCESS);
+        }
         let client = connect(&self.client_args)?;
         let request = SearchExemptionsRequest { prefix: self.prefix, ended: self.ended, ..self.filter.into_request() };
         let fetch_page = async |limit, cursor| {
@@ -108,7 +116,7 @@ impl ExemptExportArgs {
         let Some(path) = out.finish()? else { return Ok(ExitCode::SUCCESS) };
         let document = json!({ "file": path.display().to_string(), "exemptions": count });
         self.client_args.output.print(&document, |_| {
-            output::line(format_args!("{}: {} exemptions", path.display(), output::thousands(count)))
+            output::line(format_args!("{}: {}", path.display(), output::counted(count, "exemption")))
         })?;
         Ok(ExitCode::SUCCESS)
     }

@@ -30,12 +30,14 @@ pub struct LayoutArgs {
 #[derive(clap::Subcommand)]
 enum Command {
     /// Save the layout of a file under a name. Later files with the same header get it.
+    #[command(name = "add", alias = "save")]
     Save(Box<SaveArgs>),
     /// List the saved layouts.
     List(ClientArgs),
     /// Show what a saved layout does with each column, and its options.
     Show(NameArgs),
     /// Delete a saved layout.
+    #[command(name = "remove", alias = "delete")]
     Delete(NameArgs),
 }
 

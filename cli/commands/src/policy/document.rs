@@ -23,8 +23,8 @@ pub enum DocumentCommand {
         /// The date from which this version applies, as YYYY-MM-DD.
         #[arg(long, value_name = "DATE", value_parser = crate::args::parse_date)]
         date: Date,
-        /// Person or system that stores it.
-        #[arg(long, value_name = "NAME", default_value = "")]
+        /// Person or system that stores it. Default: the API key's name, or your login name.
+        #[arg(id = crate::author::ID, long = "by", alias = "stored-by", value_name = "NAME", default_value = "")]
         stored_by: String,
         #[command(flatten)]
         client_args: ClientArgs,

@@ -218,10 +218,10 @@ enum Command {
         #[arg(long, value_name = "TEXT")]
         reason: String,
         /// Start, with its UTC offset, such as 2026-09-01T18:00:00-05:00 (default: now).
-        #[arg(long, value_name = "TIME", default_value = "")]
+        #[arg(long = "from", alias = "start", value_name = "TIME", default_value = "")]
         start: String,
         /// End (default: when the closure is removed).
-        #[arg(long, value_name = "TIME", default_value = "")]
+        #[arg(long = "until", alias = "end", value_name = "TIME", default_value = "")]
         end: String,
         /// Close it for all tenants.
         #[arg(long)]

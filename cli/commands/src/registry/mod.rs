@@ -34,10 +34,12 @@ enum RegistryCommand {
     /// Show a registry's settings, versions and last sync.
     Show(RegistryNameArgs),
     /// Create a registry. Running it again with the same values changes nothing.
+    #[command(name = "add", alias = "create")]
     Create(Box<CreateArgs>),
     /// Change a registry's settings.
     Update(Box<UpdateArgs>),
     /// Retire a registry. Fails while a tenant requires it, or while it contains opt-outs.
+    #[command(name = "remove", alias = "retire")]
     Retire(RegistryNameArgs),
     #[command(flatten)]
     Versions(super::versions::VersionCommand),

@@ -85,7 +85,8 @@ pub fn print_details(registry: &Registry) -> Result<()> {
         ("campaign", text(&settings.campaign)),
         ("waivers", format_waivers(settings)),
     ];
-    output::table(&["SETTING", "VALUE"], rows.map(|(name, value)| [name.to_owned(), value]))?;
+    let set = rows.into_iter().filter(|(_, value)| !["", "-"].contains(&value.as_str()));
+    output::table(&["SETTING", "VALUE"], set.map(|(name, value)| [name.to_owned(), value]))?;
     crate::advice::notes(&registry.diagnostics, &registry.notes).iter().for_each(output::note);
     if registry.versions.is_empty() {
         return Ok(());
@@ -126,7 +127,11 @@ fn version_row(version: &RegistryVersion) -> Vec<String> {
         report(|report| report.added),
         report(|report| report.dropped),
         version.oldest_list_date.clone(),
-        if version.covers_everywhere { "everywhere".into() } else { format!("{} areas", version.areas) },
+        if version.covers_everywhere {
+            "everywhere".into()
+        } else {
+            crate::output::counted(version.areas.into(), "area")
+        },
         format_time(version.activated_at.as_ref()),
     ]
 }
@@ -155,7 +160,7 @@ fn format_sync(sync: &SyncRecord) -> String {
 }
 
 fn format_expiry(days: i32) -> String {
-    if days < 0 { "yes".into() } else { format!("{days} days left") }
+    if days < 0 { "yes".into() } else { format!("{} left", crate::output::counted(days.unsigned_abs().into(), "day")) }
 }
 
 fn format_limit(percent: Option<Percent>) -> String {

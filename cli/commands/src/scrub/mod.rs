@@ -66,7 +66,7 @@ pub struct ScrubArgs {
     #[arg(long, conflicts_with_all = ["watch", "dry_run"])]
     in_use: bool,
     /// Person or system that scrubs, for the receipt and the audit log. Default: your login name.
-    #[arg(long, value_name = "NAME")]
+    #[arg(long = "by", alias = "checked-by", value_name = "NAME")]
     checked_by: Option<String>,
     /// Show how the file would be read. Needs no cluster.
     #[arg(long, conflicts_with = "watch")]
@@ -203,7 +203,6 @@ impl ScrubArgs {
     fn settings(&self, path: &Path, saved: Vec<dnc_files::Layout>) -> Scrub {
         let mut read_options = self.layout_flags.options(dnc_files::FileKind::Leads, saved);
         read_options.layout.applies_flags = self.apply_do_not_call;
-        let login = || std::env::var("USER").ok().filter(|name| !name.is_empty());
         Scrub {
             id: dnc_scrub::new_id(),
             file_name: path.file_name().unwrap_or_default().to_string_lossy().into(),
@@ -217,7 +216,7 @@ impl ScrubArgs {
             max_tables: usize::MAX,
             keeps_clean_numbers: self.in_use,
             verbatim: self.verbatim,
-            checked_by: self.checked_by.clone().or_else(login).unwrap_or_else(|| "dnc".into()),
+            checked_by: self.checked_by.clone().unwrap_or_else(crate::author::login_name),
             brand: self.brand.clone(),
             campaign: self.campaign.clone(),
             call: self.call_kind.options(),

@@ -74,8 +74,9 @@ fn largest_counts(counts: &BTreeMap<String, u64>) -> Option<String> {
 
 pub fn print_preview(preview: &Preview) -> Result<()> {
     for table in &preview.tables {
-        let [rows, numbers, invalid] = [table.rows, table.numbers, table.invalid_rows].map(thousands);
-        output::line(format_args!("{}: {rows} rows, {numbers} numbers, {invalid} invalid rows", table.name))?;
+        let counts = [(table.rows, "row"), (table.numbers, "number"), (table.invalid_rows, "invalid row")];
+        let [rows, numbers, invalid] = counts.map(|(count, noun)| output::counted(count, noun));
+        output::line(format_args!("{}: {rows}, {numbers}, {invalid}", table.name))?;
         if table.excluded_rows > 0 {
             output::line(format_args!(
                 "{} rows are marked do-not-call or do not pass --where",

@@ -32,8 +32,8 @@ pub struct BulkAddArgs {
     /// Reason for the opt-outs.
     #[arg(long)]
     reason: String,
-    /// Person or system that records the opt-outs.
-    #[arg(long, value_name = "NAME")]
+    /// Person or system that records the opt-outs. Default: the API key's name, or your login name.
+    #[arg(id = crate::author::ID, long = "by", alias = "added-by", value_name = "NAME", default_value = "")]
     added_by: String,
     /// Skip rows whose request date is before the person's last opt-in. Use it for a log of past requests, but not for
     /// a list that keeps the first date when a person opts out again.
@@ -52,8 +52,8 @@ pub struct BulkRemoveArgs {
     /// Reason for the removal.
     #[arg(long)]
     reason: String,
-    /// Person or system that removes the opt-outs.
-    #[arg(long, value_name = "NAME", default_value = "")]
+    /// Person or system that removes the opt-outs. Default: the API key's name, or your login name.
+    #[arg(id = crate::author::ID, long = "by", alias = "removed-by", value_name = "NAME", default_value = "")]
     removed_by: String,
     /// Registry that contains the opt-outs.
     #[arg(long, value_name = "NAME", default_value = "internal")]
@@ -80,7 +80,7 @@ struct UploadArgs {
     /// Write the failed lines to this file, with the reason in the last column, so that you can fix and resend them.
     #[arg(long, value_name = "FILE")]
     rejects: Option<PathBuf>,
-    /// Resume an earlier run on the same file, using the request ID that it printed at the start. Nothing is applied
+    /// Resume an earlier run on the same file, using the request ID that it printed. Nothing is applied
     /// twice.
     #[arg(long, value_name = "UUID")]
     request_id: Option<Uuid>,
@@ -153,8 +153,8 @@ impl UploadArgs {
             Some(_) => "run the same command again".to_owned(),
             None => format!("run the command again with --request-id {id}"),
         };
-        if !self.dry_run {
-            output::note(format_args!("request id {id}; if interrupted, {resume_hint} (nothing is applied twice)"));
+        if !self.dry_run && derived_id.is_none() {
+            output::note(format_args!("if interrupted, {resume_hint} (nothing is applied twice)"));
         }
         let (size, bar) = (BatchSize::from_upload_id(id), routers.bar.get_or_init(|| bar::numbers(Some(scan.numbers))));
         let plan = BatchPlan {

@@ -63,8 +63,8 @@ pub struct AddArgs {
     /// Reason for the opt-out.
     #[arg(long)]
     reason: String,
-    /// Person or system that records the opt-out.
-    #[arg(long, value_name = "NAME")]
+    /// Person or system that records the opt-out. Default: the API key's name, or your login name.
+    #[arg(id = crate::author::ID, long = "by", alias = "added-by", value_name = "NAME", default_value = "")]
     added_by: String,
     #[command(flatten)]
     entry_flags: EntryFlags,
@@ -82,8 +82,8 @@ pub struct RemoveArgs {
     /// Reason for the removal.
     #[arg(long)]
     reason: String,
-    /// Person or system that removes the opt-out.
-    #[arg(long, value_name = "NAME", default_value = "")]
+    /// Person or system that removes the opt-out. Default: the API key's name, or your login name.
+    #[arg(id = crate::author::ID, long = "by", alias = "removed-by", value_name = "NAME", default_value = "")]
     removed_by: String,
     /// Registry that contains the opt-outs.
     #[arg(long, value_name = "NAME", default_value = "internal")]

@@ -26,7 +26,7 @@ pub struct SuppressArgs {
 enum SuppressCommand {
     /// Add a number to the internal DNC list. The opt-out applies to every check as soon as the command succeeds.
     Add(entry::AddArgs),
-    /// Remove a number's active opt-outs. `search --removed` still finds them. For one that was entered by mistake, use `undo`.
+    /// Remove a number's active opt-outs. `list --removed` still finds them. For one that was entered by mistake, use `undo`.
     Remove(entry::RemoveArgs),
     /// Undo an opt-out that was entered by mistake, and restore the exemptions that it alone ended.
     Undo(crate::undo::UndoOptOutArgs),
@@ -40,7 +40,10 @@ enum SuppressCommand {
     BulkAdd(bulk::BulkAddArgs),
     /// Remove the opt-outs of the numbers in a file. Accepts the same formats as `bulk-add`.
     BulkRemove(bulk::BulkRemoveArgs),
-    /// Search opt-outs.
+    /// Show a number's active opt-outs.
+    Show(search::SuppressShowArgs),
+    /// List or search opt-outs.
+    #[command(name = "list", alias = "search")]
     Search(search::SuppressSearchArgs),
     /// Export all active opt-outs, ordered by phone number.
     Export(export_import::SuppressExportArgs),
@@ -69,6 +72,7 @@ pub fn run(args: SuppressArgs) -> crate::CommandFuture {
             SuppressCommand::Verify(verify) => verify.run().await,
             SuppressCommand::BulkAdd(bulk) => bulk.run().await,
             SuppressCommand::BulkRemove(bulk) => bulk.run().await,
+            SuppressCommand::Show(show) => show.run().await,
             SuppressCommand::Search(search) => search.run().await,
             SuppressCommand::Export(export) => export.run().await,
             SuppressCommand::Import(import) => import.run().await,

@@ -1,4 +1,4 @@
-//! `dnc suppress search`: finds opt-outs by their fields.
+//! `dnc suppress list`: finds opt-outs by their fields.
 
 use std::process::ExitCode;
 
@@ -21,7 +21,7 @@ pub struct SuppressSearchArgs {
     #[arg(long, value_name = "TEXT", default_value = "")]
     reason: String,
     /// Only opt-outs recorded by this person or system.
-    #[arg(long, value_name = "NAME", default_value = "")]
+    #[arg(long = "by", alias = "added-by", value_name = "NAME", default_value = "")]
     added_by: String,
     /// Only opt-outs added (with --removed: removed) at or after this time, such as 2026-11-01T00:00:00Z.
     #[arg(long, value_name = "TIME", default_value = "")]
@@ -47,11 +47,26 @@ pub struct SuppressSearchArgs {
     client_args: ClientArgs,
 }
 
-// === impl SuppressSearchArgs ===
+#[derive(clap::Args)]
+pub struct SuppressShowArgs {
+    /// Phone number.
+    #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    number: String,
+    #[command(flatten)]
+    paging: PagingArgs,
+    #[command(flatten)]
+    client_args: ClientArgs,
+}
+
+impl SuppressShowArgs {
+    pub async fn run(self) -> Result<ExitCode> {
+        let request = SearchSuppressionsRequest { number: self.number, ..Default::default() };
+        search(request, self.paging, &self.client_args).await
+    }
+}
 
 impl SuppressSearchArgs {
     pub async fn run(self) -> Result<ExitCode> {
-        let client = connect(&self.client_args)?;
         let request = SearchSuppressionsRequest {
             number: self.number,
             prefix: self.prefix,
@@ -65,14 +80,18 @@ impl SuppressSearchArgs {
             registry: self.registry,
             ..Default::default()
         };
-        let fetch_page = async |limit, cursor| {
-            let page =
-                client.search_suppressions(SearchSuppressionsRequest { limit, cursor, ..request.clone() }).await?;
-            Ok((page.suppressions, page.cursor))
-        };
-        self.paging.print(self.client_args.output, "suppressions", fetch_page, print_table).await?;
-        Ok(ExitCode::SUCCESS)
+        search(request, self.paging, &self.client_args).await
     }
+}
+
+async fn search(request: SearchSuppressionsRequest, paging: PagingArgs, client_args: &ClientArgs) -> Result<ExitCode> {
+    let client = connect(client_args)?;
+    let fetch_page = async |limit, cursor| {
+        let page = client.search_suppressions(SearchSuppressionsRequest { limit, cursor, ..request.clone() }).await?;
+        Ok((page.suppressions, page.cursor))
+    };
+    paging.print(client_args.output, "suppressions", fetch_page, print_table).await?;
+    Ok(ExitCode::SUCCESS)
 }
 
 fn print_table(entries: &[Suppression]) -> Result<()> {

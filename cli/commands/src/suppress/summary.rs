@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use crate::advice::render;
 use crate::args::OutputFormat;
-use crate::output::{self, thousands};
+use crate::output::{self, counted, thousands};
 
 const OPTED_IN: &str = "skipped, because the person has opted in again";
 
@@ -28,14 +28,14 @@ fn print_dry_run_text(scan: &ScanReport, tally: &UploadTally, is_removal: bool) 
     crate::layout::print_columns(&scan.columns())?;
     match tally.effect {
         Some(effect) if is_removal => {
-            output::line(format_args!("would remove {} opt-outs", thousands(effect.opt_outs_removed)))?;
+            output::line(format_args!("would remove {}", counted(effect.opt_outs_removed, "opt-out")))?;
             if effect.rejected > 0 {
                 output::line(format_args!("{} would be rejected and keep their opt-outs", thousands(effect.rejected)))?;
             }
         }
         Some(effect) => {
-            let [added, ended] = [effect.applied, effect.exemptions_ended].map(thousands);
-            output::line(format_args!("would add {added} opt-outs and end {ended} exemptions"))?;
+            let (added, ended) = (counted(effect.applied, "opt-out"), counted(effect.exemptions_ended, "exemption"));
+            output::line(format_args!("would add {added} and end {ended}"))?;
             if effect.unchanged > 0 {
                 output::line(format_args!("{} are already on the list", thousands(effect.unchanged)))?;
             }
@@ -52,8 +52,8 @@ fn print_dry_run_text(scan: &ScanReport, tally: &UploadTally, is_removal: bool) 
         None => {}
     }
     output::line(format_args!(
-        "{} numbers, {} invalid; dry run, nothing was changed",
-        thousands(scan.numbers - scan.invalid),
+        "{}, {} invalid; dry run, nothing was changed",
+        counted(scan.numbers - scan.invalid, "number"),
         thousands(scan.invalid)
     ))
 }
@@ -95,14 +95,20 @@ fn totals(tally: &UploadTally, numbers: u64, is_removal: bool) -> Vec<String> {
         (tally.not_applied, format!("not {verb} yet")),
         (tally.unknown, format!("may have been {verb}: no response in time")),
     ];
-    let of_total = if numbers > tally.acknowledged { format!(" of {}", thousands(numbers)) } else { String::new() };
-    let mut last = format!("{}{of_total} numbers {verb}", thousands(tally.acknowledged - tally.repeated));
+    let done = tally.acknowledged - tally.repeated;
+    let mut last = match numbers > tally.acknowledged {
+        true => format!("{} of {} {verb}", thousands(done), counted(numbers, "number")),
+        false => format!("{} {verb}", counted(done, "number")),
+    };
     if tally.repeated > 0 {
-        last += &format!("; {} were already on the list", thousands(tally.repeated));
+        last += &format!(
+            "; {} {} already on the list",
+            thousands(tally.repeated),
+            if tally.repeated == 1 { "was" } else { "were" }
+        );
     }
     if is_removal {
-        last +=
-            &format!(": {} entries removed, {} newer entries kept", thousands(tally.removed), thousands(tally.kept));
+        last += &format!(": {} removed, {} kept", counted(tally.removed, "entry"), counted(tally.kept, "newer entry"));
     }
     failures
         .into_iter()

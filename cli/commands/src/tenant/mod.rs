@@ -55,6 +55,7 @@ enum TenantCommand {
         client_args: ClientArgs,
     },
     /// Create a tenant. By default, it has no subscriptions and requires a federal registry.
+    #[command(name = "add", alias = "create")]
     Create(CreateArgs),
     /// Change a tenant's settings.
     ///
@@ -66,6 +67,7 @@ enum TenantCommand {
     /// Show each tenant's checks in a period, and what it stores.
     Usage(platform::UsageArgs),
     /// Close a tenant: end its keys, users and webhooks. Its opt-outs and audit records stay.
+    #[command(name = "remove", alias = "close")]
     Close(platform::CloseArgs),
 }
 

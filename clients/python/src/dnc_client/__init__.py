@@ -7,5 +7,6 @@ from ._errors import DncError
 from ._events import Event, verify_webhook
 from ._retry import Timeouts
 from ._sync import Client
+from ._types import Consent, GateDecision
 
-__all__ = ["AsyncClient", "Client", "DncError", "Event", "Timeouts", "WebhookVerificationError", "verify_webhook"]
+__all__ = ["AsyncClient", "Client", "Consent", "DncError", "Event", "GateDecision", "Timeouts", "WebhookVerificationError", "verify_webhook"]

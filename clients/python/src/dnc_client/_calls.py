@@ -5,6 +5,7 @@ import ssl
 import uuid
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from datetime import datetime
 from typing import Any, Generic, TypeVar
 from urllib.parse import quote
 
@@ -12,7 +13,20 @@ import httpx
 
 from ._errors import parse_object, response_error
 from ._retry import Policy, Timeouts
-from .models import AddedSuppression, Answer, BulkAnswer, BulkCheck, Check, MadeCalls, NewSuppression, RecordedCalls, ScrubLeadsParametersQuery
+from ._types import Consent, GateDecision
+from .models import (
+    AddedSuppression,
+    Answer,
+    BulkAnswer,
+    BulkCheck,
+    Check,
+    Exemption,
+    MadeCalls,
+    NewSuppression,
+    RecordedCalls,
+    ReleaseAttemptResponse,
+    ScrubLeadsParametersQuery,
+)
 
 T = TypeVar("T")
 
@@ -101,18 +115,49 @@ def check_bulk(request: BulkCheck, timeouts: Timeouts) -> Call[BulkAnswer]:
     return Call("POST", f"{API}/check/bulk", {"json": request}, policy, _json_reader(200, is_valid), is_final)
 
 
-def gate(request: Check, timeouts: Timeouts) -> Call[bool]:
-    def read(response: httpx.Response, body: bytes) -> bool:
+def _parse_time(text: object) -> datetime | None:
+    try:
+        return datetime.fromisoformat(text) if isinstance(text, str) else None
+    except ValueError:
+        return None
+
+
+def gate(request: Check, timeouts: Timeouts) -> Call[GateDecision]:
+    def read(response: httpx.Response, body: bytes) -> GateDecision:
+        verdict = response.headers.get("dnc-verdict")
+        warnings = tuple(filter(None, response.headers.get("dnc-warnings", "").split(",")))
         # The header distinguishes the gate from a proxy or another service that returns 204.
-        if response.status_code == 204 and "dnc-verdict" in response.headers:
-            return True
+        if response.status_code == 204 and verdict is not None:
+            return GateDecision(True, verdict, warnings=warnings)
         error = response_error(response, body)
-        if error.code == "call-stopped":
-            return False
-        raise error
+        if error.code != "call-stopped":
+            raise error
+        # Routers before release 0.5 send no parameters.
+        found = parse_object(body).get("params")
+        params = found if isinstance(found, dict) else {}
+        next_allowed = _parse_time(params.get("next_allowed"))
+        return GateDecision(False, params.get("verdict", verdict), params.get("cause"), params.get("state"), next_allowed, warnings)
 
     path = f"{API}/gate/{quote(request['phone_number'], safe='')}"
     return Call("GET", path, {"params": query({**request, "phone_number": None})}, Policy(timeouts.failover, timeouts.check), read)
+
+
+def _write(path: str, body: Mapping[str, object], key: str, timeouts: Timeouts, read: Callable[[httpx.Response, bytes], T]) -> Call[T]:
+    return Call("POST", API + path, {"json": body, "headers": {"idempotency-key": key}}, Policy(timeouts.failover, timeouts.opt_out), read)
+
+
+def record_consent(consent: Consent, timeouts: Timeouts) -> Call[Exemption]:
+    if consent.get("basis") not in ("consent", "express_consent"):
+        raise ValueError("basis must be consent (written) or express_consent")
+    # Routers before release 0.5 know only the name `ground`.
+    body = {"ground" if name == "basis" else name: value for name, value in consent.items()}
+    read = _json_reader(201, lambda document: isinstance(document.get("exemption_id"), str))
+    return _write("/exemptions", body, str(uuid.uuid4()), timeouts, read)
+
+
+def not_dialed(phone_number: str, call_id: str, timeouts: Timeouts) -> Call[ReleaseAttemptResponse]:
+    read = _json_reader(200, lambda document: isinstance(document.get("released"), bool))
+    return _write("/calls/not-dialed", {"phone_number": phone_number, "call_id": call_id}, str(uuid.uuid4()), timeouts, read)
 
 
 def idempotency_key(given: str | None, request: NewSuppression) -> str:
@@ -122,7 +167,7 @@ def idempotency_key(given: str | None, request: NewSuppression) -> str:
 def opt_out(request: NewSuppression, key: str, timeouts: Timeouts) -> Call[AddedSuppression]:
     body = {name: value for name, value in request.items() if name != "request_id"}
     read = _json_reader(201, lambda document: isinstance(document.get("suppression_id"), str))
-    return Call("POST", f"{API}/suppression", {"json": body, "headers": {"idempotency-key": key}}, Policy(timeouts.failover, timeouts.opt_out), read)
+    return _write("/suppression", body, key, timeouts, read)
 
 
 def report_calls(request: MadeCalls, timeouts: Timeouts) -> Call[RecordedCalls]:

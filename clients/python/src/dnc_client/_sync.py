@@ -8,15 +8,18 @@ import httpx
 from . import _calls, _events
 from ._errors import DncError, response_error
 from ._retry import FAILURES, Attempts, Policy, Routers, Timeouts
+from ._types import Consent, GateDecision
 from .models import (
     AddedSuppression,
     Answer,
     BulkAnswer,
     BulkCheck,
     Check,
+    Exemption,
     MadeCalls,
     NewSuppression,
     RecordedCalls,
+    ReleaseAttemptResponse,
     ScrubLeadsParametersQuery,
     SubscribeEventsParametersQuery,
 )
@@ -60,7 +63,19 @@ class Client:
 
     def gate(self, **request: Unpack[Check]) -> bool:
         """Returns whether the gate allows the call."""
+        return bool(self.gate_decision(**request))
+
+    def gate_decision(self, **request: Unpack[Check]) -> GateDecision:
+        """Like `gate`, but also returns why."""
         return self._send(_calls.gate(request, self._timeouts))
+
+    def not_dialed(self, *, phone_number: str, call_id: str) -> ReleaseAttemptResponse:
+        """Reports that a call that the gate allowed was not dialed, so that it does not count as an attempt."""
+        return self._send(_calls.not_dialed(phone_number, call_id, self._timeouts))
+
+    def record_consent(self, **consent: Unpack[Consent]) -> Exemption:
+        """Records a consent, which needs `consent:write`. It never overrides an opt-out."""
+        return self._send(_calls.record_consent(consent, self._timeouts))
 
     def opt_out(self, *, idempotency_key: str | None = None, **request: Unpack[NewSuppression]) -> AddedSuppression:
         """Records an opt-out. After a retryable error, call again with the error's `idempotency_key`."""

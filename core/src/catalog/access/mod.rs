@@ -43,6 +43,8 @@ pub enum Permission {
     Cluster,
     /// `keys:admin`: create and revoke keys. A new key cannot have more access than its creator.
     Keys,
+    /// `consent:write`: record a person's consent.
+    Consent,
 }
 
 /// A named set of permissions.
@@ -61,6 +63,8 @@ pub enum Role {
     Operator,
     /// Read-only access, for monitoring and consoles.
     Reader,
+    /// Places calls, and records the consents that they need. Needs feature level 7.
+    Consent,
 }
 
 /// The scope of the resources that a request reads or changes.
@@ -115,19 +119,20 @@ pub enum AccessDeniedError {
 // === impl Role ===
 
 impl Role {
-    pub const ALL: [Role; 6] =
-        [Role::Admin, Role::Compliance, Role::Telephony, Role::Security, Role::Operator, Role::Reader];
+    pub const ALL: [Role; 7] =
+        [Role::Admin, Role::Compliance, Role::Telephony, Role::Security, Role::Operator, Role::Reader, Role::Consent];
 
     /// The permissions that this role grants. This is the only definition of that mapping.
     pub const fn permissions(self) -> &'static [Permission] {
         use Permission::*;
         match self {
             Role::Admin => &Permission::ALL,
-            Role::Compliance => &[Check, Read, Write, Stream, Compliance],
+            Role::Compliance => &[Check, Read, Write, Stream, Compliance, Consent],
             Role::Telephony => &[Check, Stream],
             Role::Security => &[Read, Stream, Compliance, Keys],
             Role::Operator => &[Read, Cluster],
             Role::Reader => &[Read],
+            Role::Consent => &[Check, Stream, Consent],
         }
     }
 
@@ -140,6 +145,7 @@ impl Role {
             Role::Security => "security",
             Role::Operator => "operator",
             Role::Reader => "reader",
+            Role::Consent => "consent",
         }
     }
 }
@@ -152,7 +158,7 @@ impl fmt::Display for Role {
 
 /// The string is not a role name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("must be admin, compliance, telephony, security, operator or reader")]
+#[error("must be admin, compliance, telephony, consent, security, operator or reader")]
 pub struct ParseRoleError;
 
 impl FromStr for Role {
@@ -166,7 +172,7 @@ impl FromStr for Role {
 // === impl Permission ===
 
 impl Permission {
-    pub const ALL: [Permission; 7] = [
+    pub const ALL: [Permission; 8] = [
         Permission::Check,
         Permission::Read,
         Permission::Write,
@@ -174,6 +180,7 @@ impl Permission {
         Permission::Compliance,
         Permission::Cluster,
         Permission::Keys,
+        Permission::Consent,
     ];
 }
 
@@ -187,6 +194,7 @@ impl fmt::Display for Permission {
             Permission::Compliance => "compliance:read",
             Permission::Cluster => "cluster:admin",
             Permission::Keys => "keys:admin",
+            Permission::Consent => "consent:write",
         })
     }
 }

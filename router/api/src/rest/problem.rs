@@ -210,10 +210,15 @@ impl Problem {
         Self::new(Code::ForeignPage, reason!("origin_not_allowed"), message)
     }
 
-    /// The gate denied the phone call.
-    pub fn call_blocked(message: String) -> Self {
-        // Reference: The gate denied the call; do not dial the number.
-        Self::new(Code::CallStopped, reason!("call_blocked"), message)
+    /// The gate denied the phone call. Empty parameters are left out.
+    pub fn call_blocked(message: String, params: &[(&str, String)]) -> Self {
+        // Reference: The gate denied the call; do not dial the number. `cause` says why, and `verdict`, `state` and
+        // `next_allowed` are present where they apply.
+        let mut reason = reason!("call_blocked");
+        for (name, value) in params.iter().filter(|(_, value)| !value.is_empty()) {
+            reason = reason.with(name, value);
+        }
+        Self::new(Code::CallStopped, reason, message)
     }
 
     /// The machine-readable error code.

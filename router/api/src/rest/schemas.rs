@@ -48,10 +48,9 @@ pub struct Binary(#[expect(dead_code, reason = "it only describes a body")] Vec<
 #[cfg(test)]
 mod tests {
     use dnc_core::base::ids::RequestId;
-    use dnc_core::number::PhoneNumber;
     use dnc_core::number::area::Area;
     use dnc_core::number::jurisdiction::Jurisdiction;
-    use dnc_proto::json::{AREA_PATTERN, ID_PATTERN, NameText, PHONE_PATTERN, PhoneText};
+    use dnc_proto::json::{AREA_PATTERN, ID_PATTERN, NameText, PhoneText};
     use proptest::prelude::*;
     use regex::Regex;
     use utoipa::PartialSchema;
@@ -87,12 +86,6 @@ mod tests {
 
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(2_000))]
-
-        #[test]
-        fn phone_pattern_matches_the_parser(text in r"(\+?1?[0-9]{10})|(\+[0-9]{5,17})|([0-9+]{0,16})") {
-            let pattern = Regex::new(PHONE_PATTERN).expect("a pattern");
-            prop_assert_eq!(pattern.is_match(&text), PhoneNumber::parse(&text).is_ok(), "{}", text);
-        }
 
         #[test]
         fn ids_that_match_the_pattern_parse(text in ID_PATTERN.trim_start_matches('^').trim_end_matches('$')) {

@@ -98,7 +98,7 @@ impl StandaloneApi {
         }
         if !state.is_restoring && !state.is_link_open(dnc_clock::now_ms()) {
             let message = "this setup link has expired; restart an empty server to get a new one, or create the first admin \
-                with admin.key: dnc user invite NAME --role admin --cluster-wide";
+                with admin.key: dnc user add NAME --role admin --cluster-wide";
             return Err(Error::of(FailureKind::Unauthenticated, reason!("invalid_link").message(message)));
         }
         match (step.recovery_file, step.name) {

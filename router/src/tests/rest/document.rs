@@ -14,10 +14,18 @@ async fn document_and_page_are_served_without_external_resources() {
     assert_eq!(document["paths"]["/api/v1/dnc/check/{phone}"]["get"]["operationId"], "check_by_path");
     let page = send(&fake, get("/api/v1/docs")).await;
     assert_eq!(page.status(), StatusCode::OK);
+    let policy = page.headers()["content-security-policy"].to_str().expect("text");
+    assert!(policy.starts_with("default-src 'none'; connect-src 'self';"), "{policy}");
     let bytes = to_bytes(page.into_body(), 1 << 20).await.expect("a body");
     let text = std::str::from_utf8(&bytes).expect("UTF-8");
     assert!(text.contains("openapi.json"));
-    assert!(!text.contains("http://") && !text.contains("https://") && !text.contains("src="));
+    assert!(!text.contains("<script src") && text.matches("</script").count() == 2);
+}
+
+#[tokio::test]
+async fn five_operations_are_everyday_ones() {
+    let document = expect_json(&FakeCluster::bootstrapped(), get("/api/v1/openapi.json"), StatusCode::OK).await;
+    assert_eq!(document.to_string().matches("x-everyday").count(), 5);
 }
 
 #[tokio::test]
@@ -25,8 +33,9 @@ async fn the_openapi_reference_is_current() {
     let mut document = expect_json(&FakeCluster::bootstrapped(), get("/api/v1/openapi.json"), StatusCode::OK).await;
     document["components"]["schemas"]["BulkCheck"]["properties"]["phone_numbers"]["maxItems"] =
         crate::Options::default().max_bulk_rest.into();
+    let text = serde_json::to_string_pretty(&dnc_transport::rest::openapi::FormsFirst(&document)).expect("JSON");
     expect_test::expect_file![concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/openapi.json")]
-        .assert_eq(&format!("{document:#}\n"));
+        .assert_eq(&format!("{text}\n"));
 }
 
 #[tokio::test(start_paused = true)]

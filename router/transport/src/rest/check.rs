@@ -1,16 +1,14 @@
-//! The REST handlers for checks, which return a number's verdict, and for the gate, which allows or denies a phone
-//! call.
+//! The REST handlers for checks, which return a number's verdict.
 //!
 //! A ticket is a request's admission permit: it holds the client's identity, tenant and reserved capacity.
 
+use axum::http::HeaderValue;
 use axum::http::header::CONTENT_TYPE;
-use axum::http::{HeaderName, HeaderValue, StatusCode};
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use dnc_api::Call;
 use dnc_api::rest::{Body, Params, PhonePath, PhoneText, Problem, TenantHeader};
 use dnc_core::number::PhoneNumber;
-use dnc_core::verdict::Verdict;
-use dnc_pipeline::{CallDetails, GateDecision, RequestContext, Ticket};
+use dnc_pipeline::{CallDetails, RequestContext, Ticket};
 use dnc_proto::json::CheckAnswer;
 use dnc_proto::v1;
 use dnc_read::evaluation::offload_if_many;
@@ -22,9 +20,6 @@ use utoipa_axum::routes;
 
 use super::bulk::{self, BulkResponse};
 use crate::State;
-
-/// The header in which the gate returns the verdict.
-pub const VERDICT_HEADER: &str = "dnc-verdict";
 
 /// The header that asks for smaller results.
 #[derive(IntoParams)]
@@ -131,7 +126,7 @@ pub fn routes() -> OpenApiRouter<State> {
 
 /// The routes without a body. They need no time limit besides the pipeline's deadline.
 pub fn bodiless_routes() -> OpenApiRouter<State> {
-    OpenApiRouter::new().routes(routes!(check_by_path)).routes(routes!(pass_gate))
+    OpenApiRouter::new().routes(routes!(check_by_path))
 }
 
 /// Checks the number in the path.
@@ -190,66 +185,6 @@ async fn check_bulk(Call { ticket, .. }: Call, Body(mut body): Body<BulkBody>) -
     Ok(json(offload_if_many(result.distinct, move || bulk::write(&result, &phone_numbers, context.call_id()))))
 }
 
-/// Allows or denies a call. Only a 204 response allows it.
-///
-/// A call is allowed if its number is CLEAR, or would be CLEAR except for registries that are still being rolled out.
-/// The `dnc-verdict` header has the verdict that a check would return. Outside the calling hours, `dnc-next-allowed` has the
-/// start of the next window.
-#[utoipa::path(
-    get,
-    path = "/api/v1/dnc/gate/{phone}",
-    operation_id = "pass_gate",
-    tag = "gate",
-    params(("phone" = PhoneText, Path, description = "The phone number."), CheckParams, TenantHeader),
-    responses(
-        (status = 204, description = "The call is allowed.", headers(
-            ("dnc-verdict" = String, description = "CLEAR, or another verdict that a rollout allows."),
-            ("dnc-until" = String, description = "When the calling hours end; absent if they do not allow the call, or that policy is off."),
-        )),
-        (status = 403, description = "The call is denied because the number is LISTED, UNKNOWN or invalid, or the API \
-            key lacks permission."),
-    )
-)]
-async fn pass_gate(
-    Call { ticket, .. }: Call,
-    PhonePath(phone): PhonePath,
-    Params(params): Params<CheckParams>,
-) -> Result<Response, Problem> {
-    gate(&ticket, &phone, params).await
-}
-
-/// Handles a gate request, which allows or denies a phone call.
-pub async fn gate(ticket: &Ticket, phone: &str, params: CheckParams) -> Result<Response, Problem> {
-    let context = ticket.context(params.into()).map_err(Problem::in_parameters)?;
-    let number = PhoneNumber::parse(phone).map_err(|error| Problem::call_blocked(invalid_number(error).message))?;
-    let GateDecision { allowed, result } = context.gate(number).await.map_err(Problem::in_parameters)?;
-    let evaluation = result.evaluation.evaluation();
-    let mut response = match allowed {
-        true => (StatusCode::NO_CONTENT, new_response(Default::default())).into_response(),
-        false => Problem::call_blocked(format!("{}: {}", evaluation.verdict, evaluation.reason_codes().join(", ")))
-            .into_response(),
-    };
-    let verdict = match evaluation.verdict {
-        Verdict::Clear => HeaderValue::from_static("CLEAR"),
-        other => HeaderValue::try_from(other.to_string()).expect("a verdict is plain text"),
-    };
-    response.headers_mut().insert(const { HeaderName::from_static(VERDICT_HEADER) }, verdict);
-    if let Some(hours) = result.policy.hours.as_ref().map(|hours| hours.message()) {
-        let (name, time) = match hours.allowed {
-            true => (const { HeaderName::from_static("dnc-until") }, &hours.until),
-            false => (const { HeaderName::from_static("dnc-next-allowed") }, &hours.next_allowed),
-        };
-        if let Some(time) = HeaderValue::from_str(time).ok().filter(|time| !time.is_empty()) {
-            response.headers_mut().insert(name, time);
-        }
-    }
-    let next_ms = evaluation.attempts.as_ref().and_then(|attempts| attempts.next_allowed_ms);
-    if let Some(time) = next_ms.and_then(|ms| HeaderValue::try_from(dnc_clock::format_rfc3339(ms)).ok()) {
-        response.headers_mut().insert("dnc-next-allowed", time);
-    }
-    Ok(response)
-}
-
 /// Checks one number. `pointer` names its position in the request, for the error if it is invalid.
 async fn check(context: RequestContext, text: &str, pointer: &str) -> Result<Response, Problem> {
     let number =
@@ -261,7 +196,7 @@ async fn check(context: RequestContext, text: &str, pointer: &str) -> Result<Res
 }
 
 /// A response with capacity reserved for all the headers that it will get.
-fn new_response(body: axum::body::Body) -> Response {
+pub(super) fn new_response(body: axum::body::Body) -> Response {
     let mut response = Response::new(body);
     response.headers_mut().reserve(12);
     response

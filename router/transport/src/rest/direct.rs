@@ -61,7 +61,7 @@ impl Route {
         let Params(params) = if uri.query().is_some() { Params::parse(&uri)? } else { Params(Default::default()) };
         match self {
             Self::Check => check::by_path(&ticket, phone, params).await,
-            Self::Gate => check::gate(&ticket, phone, params).await,
+            Self::Gate => super::gate::respond(&ticket, phone, params).await,
         }
     }
 }

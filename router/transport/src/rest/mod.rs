@@ -9,10 +9,12 @@ mod browser;
 mod bulk;
 mod check;
 mod direct;
+mod docs_page;
+mod gate;
 mod idempotency;
 mod lifecycle;
 mod limits;
-mod openapi;
+pub mod openapi;
 mod process;
 mod session;
 
@@ -57,7 +59,7 @@ impl App {
 pub fn routes(state: &State, services: &[Arc<dyn Service>]) -> Routes {
     let mut routes = Routes::default();
     routes.standard.push(check::routes().with_state(state.clone()));
-    routes.long.push(check::bodiless_routes().merge(session::routes()).with_state(state.clone()));
+    routes.long.push(check::bodiless_routes().merge(gate::routes()).merge(session::routes()).with_state(state.clone()));
     services.iter().cloned().for_each(|service| service.rest(&mut routes));
     routes
 }

@@ -4,19 +4,26 @@
 //! [`document`] adds the parts common to all operations: `x-request-id`, `Retry-After`, the common errors, and the body
 //! of every error.
 
+use std::sync::{Arc, LazyLock};
+
 use axum::Router;
 use axum::body::Bytes;
-use axum::http::{HeaderValue, header};
-use axum::response::{IntoResponse, Response};
+use axum::http::header;
 use axum::routing::get;
 use dnc_api::Settings;
 use dnc_api::rest::{Problem, problem};
+use dnc_proto::endpoint::{self, Access};
 use dnc_proto::{REQUEST_ID_KEY, RETRY_AFTER_MS, TENANT_KEY};
+use serde::{Serialize, Serializer};
+use serde_json::Value;
+use utoipa::openapi::example::ExampleBuilder;
 use utoipa::openapi::path::{Operation, Parameter, ParameterBuilder, ParameterIn};
-use utoipa::openapi::schema::{Components, ObjectBuilder, Schema, SchemaType, Type};
+use utoipa::openapi::schema::{AnyOf, Components, ObjectBuilder, Schema, SchemaType, Type};
+use utoipa::openapi::security::{ApiKey, ApiKeyValue, Http, HttpAuthScheme, SecurityRequirement, SecurityScheme};
 use utoipa::openapi::tag::TagBuilder;
 use utoipa::openapi::{
     Content, Header, InfoBuilder, LicenseBuilder, OpenApi, PathItem, Ref, RefOr, Required, Response as ResponseSpec,
+    Server,
 };
 use utoipa::{PartialSchema, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
@@ -57,25 +64,57 @@ const API_DESCRIPTION: &str = "Call a number only if its verdict is `CLEAR`. If 
     response. A write that accepts an `Idempotency-Key` is applied once per key. An empty parameter is treated as \
     omitted.";
 
+/// The operations that most clients need, each with its ID, a title and an example of its body.
+const EVERYDAY: [(&str, &str, Option<&str>); 5] = [
+    ("check", "1. Check a number", Some(r#"{"phone_number": "201-555-0123"}"#)),
+    ("pass_gate", "2. Ask before each call", None),
+    (
+        "add_suppression",
+        "3. Record an opt-out",
+        Some(r#"{"phone_number": "201-555-0100", "reason": "asked on a call", "added_by": "agent-7"}"#),
+    ),
+    (
+        "grant_exemption",
+        "4. Record a consent",
+        Some(
+            r#"{"phone_number": "201-555-0123", "ground": "consent", "since": "2026-12-21",
+                "proof": "https://crm.example/forms/81", "granted_by": "web form"}"#,
+        ),
+    ),
+    (
+        "report_calls",
+        "5. Report calls",
+        Some(
+            r#"{"calls": [{"phone_number": "201-555-0123", "called_at": "2026-12-21T14:30:00-05:00", "call_id": "c-17"}]}"#,
+        ),
+    ),
+];
+
+const FORM_MEDIA_TYPE: &str = "multipart/form-data";
+
 /// Converts the annotated routes to a router that also serves their OpenAPI document and its page.
 pub fn into_router(routes: OpenApiRouter, settings: &Settings) -> Router {
-    let (router, spec) = routes.split_for_parts();
-    let document = document(spec, settings);
-    let text = Bytes::from(document.to_json().expect("an OpenAPI document always serializes"));
+    let ((router, spec), settings) = (routes.split_for_parts(), settings.clone());
+    let text = Arc::new(LazyLock::new(move || {
+        let document = serde_json::to_value(document(spec, &settings)).expect("an OpenAPI document always serializes");
+        Bytes::from(serde_json::to_vec(&FormsFirst(&document)).expect("JSON always serializes"))
+    }));
     router
-        .route(DOCUMENT_PATH, get(async move || ([(header::CONTENT_TYPE, "application/json")], text)))
-        .route(PAGE_PATH, get(page))
+        .route(DOCUMENT_PATH, get(async move || ([(header::CONTENT_TYPE, "application/json")], Bytes::clone(&text))))
+        .route(PAGE_PATH, get(super::docs_page::serve))
 }
 
-/// Serves the page that displays the document. It loads nothing else.
-async fn page() -> Response {
-    const CSP: &str = "default-src 'none'; connect-src 'self'; script-src 'unsafe-inline'; style-src 'unsafe-inline'; \
-        base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
-    let headers = [
-        (header::CONTENT_TYPE, HeaderValue::from_static("text/html; charset=utf-8")),
-        (header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(CSP)),
-    ];
-    (headers, include_str!("openapi.html")).into_response()
+/// A document in which a form precedes a body's other media types. Otherwise, OpenAPI Generator imports a model for the
+/// form that it never writes.
+pub struct FormsFirst<'a>(pub &'a Value);
+
+impl Serialize for FormsFirst<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Value::Object(object) = self.0 else { return self.0.serialize(serializer) };
+        let mut entries = Vec::from_iter(object.iter().map(|(key, value)| (key, FormsFirst(value))));
+        entries.sort_by_key(|(key, _)| *key != FORM_MEDIA_TYPE);
+        serializer.collect_map(entries)
+    }
 }
 
 // === the document ===
@@ -97,15 +136,54 @@ pub fn document(mut spec: OpenApi, settings: &Settings) -> OpenApi {
     components.schemas.extend(schemas);
     components.schemas.values_mut().for_each(drop_empty_defaults);
     set_bulk_limit(components, settings.max_bulk_rest);
+    for name in ["Areas", "Holds"] {
+        components.schemas.get_mut(name).into_iter().for_each(allow_any_variant);
+    }
+    components.add_security_scheme("bearer", SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer)));
+    components.add_security_scheme("api_key", SecurityScheme::ApiKey(ApiKey::Header(ApiKeyValue::new("x-api-key"))));
+    spec.security = Some(["bearer", "api_key"].map(|name| SecurityRequirement::new(name, [""; 0])).into());
+    spec.servers = Some(vec![Server::new("/")]);
     for (path, item) in &mut spec.paths.paths {
         let is_api_path = ["/api/", "/internal/", "/ws/"].iter().any(|prefix| path.starts_with(prefix));
-        operations(item).for_each(|operation| complete_operation(operation, is_api_path));
+        for (method, operation) in operations(item) {
+            complete_operation(operation, is_api_path);
+            mark_if_everyday(operation);
+            // `GET /api/v1/session` needs no key, but describes the one that it gets.
+            if endpoint::find(method, path).is_some_and(|endpoint| endpoint.access == Access::Open) {
+                operation.security = spec.security.clone().map(|keys| [keys, vec![Default::default()]].concat());
+            }
+        }
     }
     spec
 }
 
-fn operations(item: &mut PathItem) -> impl Iterator<Item = &mut Operation> {
-    [&mut item.get, &mut item.put, &mut item.post, &mut item.delete, &mut item.patch].into_iter().flatten()
+fn operations(item: &mut PathItem) -> impl Iterator<Item = (&'static str, &mut Operation)> {
+    let PathItem { get, put, post, delete, patch, .. } = item;
+    let all = [("GET", get), ("PUT", put), ("POST", post), ("DELETE", delete), ("PATCH", patch)];
+    all.into_iter().filter_map(|(method, operation)| Some((method, operation.as_mut()?)))
+}
+
+fn mark_if_everyday(operation: &mut Operation) {
+    let Some((_, title, example)) = EVERYDAY.iter().find(|(id, ..)| operation.operation_id.as_deref() == Some(id))
+    else {
+        return;
+    };
+    operation.extensions.get_or_insert_default().insert("x-everyday".into(), (*title).into());
+    if let Some(RefOr::T(body)) = &mut operation.request_body
+        && let Some(RefOr::T(content)) = body.content.get_mut("application/json")
+    {
+        let value = example.map(|text| serde_json::from_str(text).expect("the examples are JSON"));
+        content.examples.insert("everyday".into(), RefOr::T(ExampleBuilder::new().value(value).build()));
+    }
+}
+
+/// Replaces `oneOf` with `anyOf`, which is equivalent for variants of different types. OpenAPI Generator's TypeScript
+/// for a `oneOf` of a keyword and a collection does not compile.
+fn allow_any_variant(schema: &mut RefOr<Schema>) {
+    if let RefOr::T(Schema::OneOf(one_of)) = schema {
+        let (items, description) = (std::mem::take(&mut one_of.items), one_of.description.take());
+        *schema = RefOr::T(Schema::AnyOf(AnyOf { items, description, ..AnyOf::default() }));
+    }
 }
 
 /// Removes the empty defaults that serde uses for absent fields. They are invalid for a date or a pattern, which makes

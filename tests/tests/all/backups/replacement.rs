@@ -107,7 +107,7 @@ async fn replaced_cluster_that_starts_again_stops_and_hands_over_its_last_change
     ensure!(result["audit_log_open"] == true && result["resumed_webhooks"] == 1, "{result}");
     while target.respond(|_| 204).await?["subject"] != meanwhile.to_string() {}
     tokio::spawn(async move { while target.respond(|_| 204).await.is_ok() {} });
-    expect_cli(&new, &format!("audit history {meanwhile}"), 0, &["opt_out_added"]).await?;
+    expect_cli(&new, &format!("audit history {meanwhile}"), 0, &["opt-out added"]).await?;
     opt_out(&new, only_new).await?;
     ensure!(verdicts(&new, [numbers.clear[0], meanwhile]).await? == [Verdict::Clear, Verdict::Listed]);
     wait_doctor_passes(&new).await?;

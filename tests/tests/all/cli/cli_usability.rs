@@ -57,7 +57,7 @@ async fn wrong_port_or_name_gets_specific_error() -> Result<()> {
         cli.expect_error(&format!("dnc {line}"), r#"there is no tenant "defalt"; did you mean "default"?"#).await?;
     }
     // A name that is about to be created is not a typo.
-    let invalid = cli.run("dnc registry create federl --type state --jurisdiction Atlantis 2>&1 || true").await?;
+    let invalid = cli.run("dnc registry add federl --type state --jurisdiction Atlantis 2>&1 || true").await?;
     ensure!(invalid.contains("jurisdiction") && !invalid.contains("did you mean"), "{invalid}");
     let swapped = cli.run("dnc registry show 2015550100 2>&1 || true").await?;
     ensure!(swapped.contains("no registry") && !swapped.contains("5550100"), "{swapped}");
@@ -67,9 +67,9 @@ async fn wrong_port_or_name_gets_specific_error() -> Result<()> {
 #[tokio::test]
 async fn context_works_from_any_dir_and_does_not_apply_to_other_routers() -> Result<()> {
     let cli = CliFixture::new().await?;
-    cli.run("dnc context save here --router $DNC_ROUTER; dnc context use here").await?;
+    cli.run("dnc context add here --router $DNC_ROUTER; dnc context use here").await?;
     ensure!(cli.run("unset DNC_ROUTER; cd /; dnc check 2015550101").await?.contains("CLEAR"));
-    cli.run("dnc context save other --router $DNC_ROUTER --tenant nobody; dnc context use other").await?;
+    cli.run("dnc context add other --router $DNC_ROUTER --tenant nobody; dnc context use other").await?;
     cli.expect_error("unset DNC_ROUTER; dnc check 2015550101", r#"no tenant "nobody""#).await?;
     cli.run("dnc check 2015550101; unset DNC_ROUTER; dnc check 2015550101 --context here").await?;
 

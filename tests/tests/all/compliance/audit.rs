@@ -83,8 +83,15 @@ async fn proof_verifies_offline_and_witness_detects_archive_rollback() -> Result
     let reported = http::post(cluster.routers[0].http, "/api/v1/dnc/calls", &json!({ "calls": [call] })).await?;
     ensure!(reported.status == 200, "{}", reported.text());
 
-    let history = ["CLEAR", "federal version", "opt_out_added", "added_by=agent-7", "c-1"];
-    expect_cli(&cluster, &format!("audit history {number}"), 0, &history).await?;
+    expect_cli(
+        &cluster,
+        &format!("audit history {number}"),
+        0,
+        &["CLEAR", "opt-out added by agent-7", "call reported"],
+    )
+    .await?;
+    let records = ["CLEAR", "federal version", "opt_out_added", "added_by=agent-7", "c-1"];
+    expect_cli(&cluster, &format!("audit search --number {number}"), 0, &records).await?;
     expect_cli(&cluster, "audit search --cluster", 0, &["audit_opened", "version_activated", "sync_ended"]).await?;
     expect_cli(&cluster, "report --html report.html", 0, &["Called after an opt-out", "c-1"]).await?;
     ensure!(

@@ -311,7 +311,13 @@ async fn gate_allows_clear_and_shadowed_numbers_reports_violations_and_fails_clo
     .await?;
     ensure!((counts.clear, counts.let_pass, counts.registries[0].let_pass) == (1, 1, 1), "{counts:?}");
     expect_cli(&cluster, "rollout status", 0, &["federal", "shadow", "1 allowed by a rollout"]).await?;
-    expect_cli(&cluster, &format!("audit history {listed}"), 0, &["call_stopped", "call_let_pass"]).await?;
+    expect_cli(
+        &cluster,
+        &format!("audit history {listed}"),
+        0,
+        &["call denied at the gate", "call allowed during a rollout"],
+    )
+    .await?;
     expect_cli(&cluster, "rollout set federal enforce", 0, &["blocks all"]).await?;
     gate(&numbers.listed[1].to_string(), 403, "LISTED").await?;
 

@@ -184,7 +184,7 @@ async fn undo_under_a_legal_hold_keeps_both_acts_and_notifies_subscribers() -> R
     expect_cli(&cluster, "suppress add 2015550100 --reason asked --added-by agent-7", 0, &[]).await?;
     expect_cli(&cluster, "audit policy --legal-hold case-1", 0, &[]).await?;
     expect_cli(&cluster, "suppress undo 2015550100 --reason typo", 0, &[]).await?;
-    expect_cli(&cluster, "audit history 2015550100", 0, &["added_by=agent-7", "undone: typo"]).await?;
+    expect_cli(&cluster, "audit history 2015550100", 0, &["by agent-7", "undone: typo"]).await?;
     while tokio::time::timeout(READY_TIMEOUT, events.next()).await??.r#type != "dnc.number.released" {}
     cluster.passed()
 }

@@ -26,7 +26,7 @@ async fn a_repeated_opt_out_has_one_entry_that_lasts_until_every_import_is_undon
     let cli = DevCli::start().await?;
     let monday = format!("Phone,Opt-Out Date\n{FIRST},{}\n", days_ago(9));
     let tuesday = format!("{monday}{SECOND},{}\n", days_ago(1));
-    let imports = [import(&cli, &monday, "", "")?, import(&cli, &tuesday, "", "1 were already on the list")?];
+    let imports = [import(&cli, &monday, "", "")?, import(&cli, &tuesday, "", "1 was already on the list")?];
     assert_eq!(entries(&cli, FIRST)?, 1);
     cli.run(&format!("imports undo {} --reason mistake", imports[0]))?;
     cli.check(&format!("{FIRST} {SECOND}"), "listed")?;
@@ -46,7 +46,7 @@ async fn a_row_that_is_later_wider_or_ends_an_exemption_is_no_repeat() -> Result
     assert_eq!((entries(&cli, FIRST)?, entries(&cli, SECOND)?), (2, 2));
 
     import(&cli, &dated(CUSTOMER, 9), "", "")?;
-    import(&cli, &format!("Phone\n{CUSTOMER}\n"), "", "1 were already on the list")?;
+    import(&cli, &format!("Phone\n{CUSTOMER}\n"), "", "1 was already on the list")?;
     cli.run(&format!("exempt grant {CUSTOMER} --basis consent --since {} --granted-by web", days_ago(3)))?;
     import(&cli, &format!("Phone,Name\n{CUSTOMER},Kim\n"), "", "")?;
     cli.run(&format!("suppress remove {CUSTOMER} --reason asked"))?;

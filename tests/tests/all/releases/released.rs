@@ -180,9 +180,9 @@ fn grpc_has_every_message_field_and_method_of_each_release() -> Result<()> {
 
 #[test]
 fn cli_has_every_command_and_flag_of_each_release() -> Result<()> {
-    let current = commands::discover(&dnc()?)?;
     with_fixtures()?.iter().try_for_each(|release| {
         let before = commands::read(&release.read("cli.txt")?)?;
+        let current = commands::probe(&dnc()?, &before)?;
         assert_compatible(commands::breaking_changes(&before, &current), release)
     })
 }

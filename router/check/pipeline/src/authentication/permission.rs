@@ -14,6 +14,7 @@ pub fn required_access(endpoint: &Endpoint) -> Option<Access> {
         endpoint::Permission::Compliance => Permission::Compliance,
         endpoint::Permission::Cluster => Permission::Cluster,
         endpoint::Permission::Keys => Permission::Keys,
+        endpoint::Permission::Consent => Permission::Consent,
     };
     let scope = match scope {
         endpoint::Reach::Tenant => AccessScope::Tenant,

@@ -73,7 +73,7 @@ pub fn all(inputs: &FindingInputs<'_>, tenant: Option<TenantId>) -> Vec<Finding>
             // it, and load its list.
             reason!("registry_missing"),
             "calls that need the National DNC list are blocked, because there is no federal registry",
-            "create one and load its list: dnc registry create NAME --type federal --jurisdiction US",
+            "create one and load its list: dnc registry add NAME --type federal --jurisdiction US",
         ));
     }
     let tenants = inputs.catalog.tenants.values().filter(|other| tenant.is_none_or(|tenant| tenant.id == other.id));
@@ -358,7 +358,7 @@ fn missing_states(law: &Law, registries: &[&Registry], tenants: &[&Tenant]) -> O
         reason!("state_list_missing", states = missing),
         format!("calls to {} {effect}, because the state's own DNC list is not loaded", names.join(", ")),
         format!(
-            "if you call there, add each list: dnc registry create {} --type state --jurisdiction US-{first}, then dnc import",
+            "if you call there, add each list: dnc registry add {} --type state --jurisdiction US-{first}, then dnc import",
             first.to_lowercase()
         ),
     ))

@@ -2,6 +2,7 @@
 
 use dnc_api::{Call, Result};
 use dnc_core::base::ids::TenantId;
+use dnc_core::optouts::exemption::Basis;
 use dnc_diagnostic::reason;
 use dnc_proto::v1;
 
@@ -45,6 +46,18 @@ impl OptOutsApi {
         request: v1::ListDueNumbersRequest,
     ) -> Result<v1::DueNumbers> {
         Ok(self.exemptions.list_due(tenant, &request.cursor).await?)
+    }
+
+    pub(crate) async fn grant_exemption(
+        &self,
+        call: &Call,
+        tenant: TenantId,
+        request: v1::GrantExemptionRequest,
+    ) -> Result<v1::Exemption> {
+        if request.force || matches!(request.ground.parse(), Ok(Basis::Purchase | Basis::Inquiry)) {
+            dnc_history::require_write(call)?;
+        }
+        Ok(self.exemptions.grant(tenant, request).await?)
     }
 
     pub(crate) async fn revoke_exemption(

@@ -44,3 +44,11 @@ impl Service for TenantsApi {
         handlers::grpc(&self, methods);
     }
 }
+
+/// An older process could not read a catalog with a role that it does not know.
+async fn require_level_of_role(call: &dnc_api::Call, role: &str) -> dnc_api::Result<()> {
+    if role.parse() == Ok(dnc_core::catalog::access::Role::Consent) {
+        call.require_level(dnc_core::base::release::LEVEL_7).await?;
+    }
+    Ok(())
+}

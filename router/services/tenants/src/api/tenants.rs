@@ -68,7 +68,12 @@ impl TenantsApi {
         tenant: TenantId,
         request: v1::CreateKeyRequest,
     ) -> Result<v1::CreatedKey> {
+        super::require_level_of_role(call, &request.role).await?;
         Ok(messages::created_key(&self.keys.create(&call.principal()?, tenant, request).await?))
+    }
+
+    pub(crate) async fn get_identity(&self, call: &Call, _: v1::GetIdentityRequest) -> Result<v1::Identity> {
+        Ok(v1::Identity { name: call.principal()?.name })
     }
 
     pub(crate) async fn list_keys(&self, call: &Call, _: v1::ListKeysRequest) -> Result<v1::ListKeysResponse> {

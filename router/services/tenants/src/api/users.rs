@@ -21,6 +21,7 @@ impl TenantsApi {
         tenant: TenantId,
         request: v1::InviteUserRequest,
     ) -> Result<v1::Invitation> {
+        super::require_level_of_role(call, &request.role).await?;
         let is_named = call.ticket.named_tenant()?.is_some();
         Ok(self.users.invite(&call.principal()?, (tenant, is_named), request).await?)
     }
@@ -40,6 +41,7 @@ impl TenantsApi {
 
     pub(crate) async fn update_user(&self, call: &Call, request: v1::UpdateUserRequest) -> Result<v1::User> {
         check_named_tenant(call, &request.name)?;
+        super::require_level_of_role(call, &request.role).await?;
         Ok(self.users.set_role(&call.principal()?, &request.name, &request.role).await?)
     }
 

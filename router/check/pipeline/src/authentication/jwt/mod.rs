@@ -115,7 +115,7 @@ pub enum TokenError {
     #[error("this token has expired")]
     Expired,
     #[error(
-        "this token has no known role; its role claim needs admin, compliance, telephony, security, operator, reader, or a name in jwt.role_map"
+        "this token has no known role; its role claim needs admin, compliance, telephony, consent, security, operator, reader, or a name in jwt.role_map"
     )]
     NoRole,
     /// The token has a tenant claim, but only cluster-wide roles.
@@ -171,7 +171,7 @@ impl JwtOptions {
                 Some("jwks requires issuer, audience, role_claim and tenant_claim to be set")
             }
             _ if self.role_map.values().any(|role| parse_role(role).is_none()) => Some(
-                "each value of role_map must be admin, compliance, telephony, security, operator or reader, optionally after whole-cluster:",
+                "each value of role_map must be admin, compliance, telephony, consent, security, operator or reader, optionally after whole-cluster:",
             ),
             _ if self.client_id.is_empty() => None,
             _ if !self.issuer.starts_with("https://") => Some("client_id requires issuer to be an https:// URL"),

@@ -153,7 +153,7 @@ enum ForwardError {
     tag = "import",
     params(ImportParams),
     request_body(content(
-        (Vec<u8> = "application/octet-stream"),
+        (inline(dnc_api::rest::Binary) = "application/octet-stream"),
         (ImportForm = "multipart/form-data"),
     )),
     responses(
