@@ -33,10 +33,10 @@ pub struct DefaultsArgs {
 #[derive(clap::Args)]
 pub struct UsageArgs {
     /// First UTC day (default: the first day of the month).
-    #[arg(long, value_name = "DATE", default_value = "", hide_default_value = true)]
+    #[arg(long = "from", alias = "start-date", value_name = "DATE", default_value = "", hide_default_value = true)]
     start_date: String,
     /// Last UTC day (default: today).
-    #[arg(long, value_name = "DATE", default_value = "", hide_default_value = true)]
+    #[arg(long = "until", alias = "end-date", value_name = "DATE", default_value = "", hide_default_value = true)]
     end_date: String,
     #[command(flatten)]
     client_args: ClientArgs,

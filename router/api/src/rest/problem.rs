@@ -212,8 +212,7 @@ impl Problem {
 
     /// The gate denied the phone call. Empty parameters are left out.
     pub fn call_blocked(message: String, params: &[(&str, String)]) -> Self {
-        // Reference: The gate denied the call; do not dial the number. `cause` says why, and `verdict`, `state` and
-        // `next_allowed` are present where they apply.
+        // Reference: The gate denied the call, for the `cause` in its parameters; do not dial the number.
         let mut reason = reason!("call_blocked");
         for (name, value) in params.iter().filter(|(_, value)| !value.is_empty()) {
             reason = reason.with(name, value);

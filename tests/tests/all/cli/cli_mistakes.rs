@@ -106,7 +106,7 @@ async fn old_lists_are_not_redated_and_manually_added_litigators_persist() -> Re
     ensure!(!import(&vendor_file_name(300), &number_lines(9_003..9_050), "")?.0, "an older list replaced a newer one");
     ensure!(import("by-hand.txt", &number_lines(9_001..9_003), " --add")?.0);
     let (_, output) = import(&vendor_file_name(1), &number_lines(9_002..9_051), "")?;
-    ensure!(output.contains("2 numbers that were added"), "{output}");
+    ensure!(output.contains("2 numbers added with --add"), "{output}");
     cli.check(&format!("{ANN} {BOB}"), "listed")?;
     cli.expect_output("import by-hand.txt --registry plaintiffs --remove", "1 of the numbers were not removed")?;
     cli.check(ANN, "clear")?;

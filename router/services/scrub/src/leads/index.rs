@@ -11,8 +11,8 @@ use super::LeadListError;
 /// With the limits on texts, the index stays within the size of a history record.
 pub const MAX_LISTS: usize = 100;
 pub const MAX_NUMBERS: u64 = 5_000_000;
-const MAX_NAME_BYTES: usize = 160;
-const MAX_SCOPE_BYTES: usize = 48;
+const MAX_NAME_BYTES: usize = 128;
+const MAX_SCOPE_BYTES: usize = 32;
 const MAX_PROBLEM_BYTES: usize = 200;
 const MAX_DOWNLOADS: usize = 100;
 /// How long a recheck that failed, or that another router may still run, is not started again.

@@ -146,7 +146,7 @@ async fn the_notes_of_consents_stay_open_until_they_are_read_or_need_no_reader()
     cli.run(&format!("imports dismiss {second} --notes --reason read"))?;
     import("web", "has a big dog")?;
     ensure!(is_honored()?);
-    let warnings = || cli.expect_output("exempt import consents.csv --source web --granted-by crm", "exemptions");
+    let warnings = || cli.expect_output("exempt import consents.csv --source web --granted-by crm", "imported");
     ensure!(!warnings()?.contains("unread note"));
 
     // In a growing file, only the new notes need a reader.

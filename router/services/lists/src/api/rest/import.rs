@@ -153,7 +153,7 @@ enum ForwardError {
     tag = "import",
     params(ImportParams),
     request_body(content(
-        (inline(dnc_api::rest::Binary) = "application/octet-stream"),
+        (Vec<u8> = "application/octet-stream"),
         (ImportForm = "multipart/form-data"),
     )),
     responses(
