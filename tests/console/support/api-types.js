@@ -22,7 +22,7 @@ export function declarations(openapi) {
       return name;
     }
     if (schema.allOf) return schema.allOf.map(typeOf).join(' & ');
-    if (schema.oneOf) return schema.oneOf.map(typeOf).join(' | ');
+    if (schema.oneOf || schema.anyOf) return (schema.oneOf ?? schema.anyOf).map(typeOf).join(' | ');
     if (schema.enum) return schema.enum.map((value) => JSON.stringify(value)).join(' | ');
     if (Array.isArray(schema.type)) return schema.type.map((type) => typeOf({ ...schema, type })).join(' | ');
     if (schema.type === 'array') return `Array<${typeOf(schema.items)}>`;

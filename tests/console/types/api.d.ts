@@ -1347,7 +1347,7 @@ declare namespace Api {
     name: string;
     overdue: boolean;
   }
-  type Holds = unknown;
+  type Holds = Everything | Record<string, Areas>;
   interface Requires {
     federal: boolean;
     registries: Record<string, Areas>;
@@ -1720,7 +1720,8 @@ declare namespace Api {
     result?: string;
     state: string;
   }
-  type Areas = unknown;
+  type Everything = "everything";
+  type Areas = All | SomeAreas;
   interface AttemptsCheck {
     allowed: boolean;
     max: number;
@@ -1785,4 +1786,6 @@ declare namespace Api {
     kind: string;
     label: string;
   }
+  type All = "all";
+  type SomeAreas = Array<Area>;
 }
