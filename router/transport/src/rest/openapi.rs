@@ -12,6 +12,7 @@ use axum::http::header;
 use axum::routing::get;
 use dnc_api::Settings;
 use dnc_api::rest::{Problem, problem};
+use dnc_pipeline::AuthMode;
 use dnc_proto::endpoint::{self, Access};
 use dnc_proto::{REQUEST_ID_KEY, RETRY_AFTER_MS, TENANT_KEY};
 use serde::{Serialize, Serializer};
@@ -141,7 +142,7 @@ pub fn document(mut spec: OpenApi, settings: &Settings) -> OpenApi {
     }
     components.add_security_scheme("bearer", SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer)));
     components.add_security_scheme("api_key", SecurityScheme::ApiKey(ApiKey::Header(ApiKeyValue::new("x-api-key"))));
-    spec.security = Some(["bearer", "api_key"].map(|name| SecurityRequirement::new(name, [""; 0])).into());
+    spec.security = Some(security(settings.authentication == AuthMode::Required));
     spec.servers = Some(vec![Server::new("/")]);
     for (path, item) in &mut spec.paths.paths {
         let is_api_path = ["/api/", "/internal/", "/ws/"].iter().any(|prefix| path.starts_with(prefix));
@@ -150,11 +151,17 @@ pub fn document(mut spec: OpenApi, settings: &Settings) -> OpenApi {
             mark_if_everyday(operation);
             // `GET /api/v1/session` needs no key, but describes the one that it gets.
             if endpoint::find(method, path).is_some_and(|endpoint| endpoint.access == Access::Open) {
-                operation.security = spec.security.clone().map(|keys| [keys, vec![Default::default()]].concat());
+                operation.security = Some(security(/* is_required */ false));
             }
         }
     }
     spec
+}
+
+/// The ways to send a key. An empty requirement makes it optional.
+fn security(is_required: bool) -> Vec<SecurityRequirement> {
+    let keys = ["bearer", "api_key"].map(|name| SecurityRequirement::new(name, [""; 0]));
+    keys.into_iter().chain((!is_required).then(SecurityRequirement::default)).collect()
 }
 
 fn operations(item: &mut PathItem) -> impl Iterator<Item = (&'static str, &mut Operation)> {
