@@ -94,7 +94,9 @@ impl Services {
         let mailer = AccountMailer { alerts: alerts.clone(), cluster: cluster.clone(), url };
         let users = Users::new(cluster.clone(), secrets.clone(), Arc::new(mailer));
         let results = if options.is_drill { None } else { ResultStore::open(&options.scrub_results, &options.sync)? };
-        let scrubs = Arc::new(ScrubApi::new(&cluster, results, options.write_deadline()));
+        let observed_backups = backups.clone();
+        let backup_observer = Arc::new(move |problem| observed_backups.set_lead_list_problem(problem));
+        let scrubs = Arc::new(ScrubApi::new(&cluster, results, options.write_deadline(), backup_observer));
         let lists = Arc::new(ListsApi { registries: Registries::new(cluster.clone(), secrets), imports, syncs });
         let opt_outs = Arc::new(OptOutsApi {
             suppressions: suppressions.clone(),

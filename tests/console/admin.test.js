@@ -87,7 +87,7 @@ test('a restore is explained, and confirmed only after its question', '#/backups
   try {
     await restored.api('POST', '/cluster/backups/restore', { place, name });
     await tab.goto(restored.url);
-    await tab.locator('.facts li', { hasText: 'restored from backup' }).getByRole('link').click();
+    await tab.locator('.facts li', { hasText: 'restored from a backup' }).getByRole('link').click();
     await sees(tab, /Re-enter the opt-outs.* since /);
     await press(tab, 'Confirm the restore');
     await answer(tab, 'Confirm');

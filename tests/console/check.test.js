@@ -130,7 +130,7 @@ test('CLEAR goes when the number, the brand or the tenant changes', '#/lookup', 
   await tab.getByText('More options').click();
   for (const change of [
     () => tab.getByLabel('Phone number').press('Backspace'),
-    () => tab.getByLabel('Brand').fill('other'),
+    () => tab.getByLabel('Brand').selectOption('other'),
     () => tab.getByLabel('Tenant').selectOption('acme'),
   ]) {
     await showClear(tab);

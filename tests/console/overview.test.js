@@ -92,7 +92,20 @@ test('brands and Tenants appear once they are used', '#/scrub/paste', async (tab
   await sees(tab, 'Saved the company');
   await go(tab, 'Scrub leads');
   await openTab(tab, 'Pasted numbers');
+  const brands = () => tab.getByLabel('Brand').locator('option').allInnerTexts();
   await tab.getByLabel('Brand').waitFor();
+  assert.deepEqual((await brands()).sort(), ['Acme, Inc.', 'Any brand', 'Harbor Solar']);
+
+  await go(tab, 'Report');
+  await press(tab, 'Company');
+  await tab.getByRole('dialog').getByText('More options').click();
+  await tab.getByLabel('Remove a brand').selectOption('Acme, Inc.');
+  await answer(tab, 'Save', {});
+  await sees(tab, 'Saved the company');
+  await go(tab, 'Scrub leads');
+  await openTab(tab, 'Pasted numbers');
+  await tab.getByLabel('Brand').locator('option', { hasText: 'Acme' }).waitFor({ state: 'detached' });
+  assert.deepEqual(await brands(), ['Any brand', 'Harbor Solar']);
 
   assert.ok(!(await pagesOf(tab)).includes('Tenants'));
   await go(tab, 'System');

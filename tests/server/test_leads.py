@@ -82,3 +82,21 @@ def test_a_restore_on_a_new_disk_keeps_the_lists_and_their_confirmations(server,
     assert download(server, tmp_path, "blocked") == [SECOND, THIRD]
     [lead_list] = server.api("GET", "/dnc/leads/lists")["lists"]
     assert (lead_list["state"], lead_list["brand"], lead_list["confirmed"]) == ("current", "solar", 1)
+
+
+def test_lists_that_cannot_be_backed_up_are_a_finding_until_they_can(server, tmp_path):
+    def is_failing():
+        return any(it["code"] == "backup_failing" and "lead lists" in it["message"] for it in server.findings())
+
+    server.start()
+    other_disk = tmp_path / "other-disk"
+    other_disk.mkdir()
+    server.move_to({"location": str(other_disk)})
+    [location] = other_disk.iterdir()
+    (location / "leads").touch()
+    use_leads(server, tmp_path)
+    wait_for("the failure is a finding", is_failing)
+    assert "lead lists" in " ".join(server.api("GET", "/cluster/backups/status")["problems"])
+    (location / "leads").unlink()
+    wait_for("the finding is gone", lambda: not is_failing())
+    assert stored_files(location) == stored_files(server.data / "scrubs")

@@ -1,7 +1,7 @@
 // Starts the console: finds out who is signed in, and opens the page of the address.
 
 import { call, Failure } from './api.js';
-import { usesBrands } from './company.js';
+import { readBrands, UNKNOWN_BRANDS } from './company.js';
 import { navigation } from './navigation.js';
 import { isHeld, Page } from './page.js';
 import { endSession, extendWhileActive, isPasswordSession } from './password.js';
@@ -28,9 +28,12 @@ const needsSetup = async (/** @type {AbortSignal} */ signal) =>
   may('dnc:write') && (await import('./pages/start/progress.js')).needsSetup(signal);
 /** Finds out which parts of the console the tenant needs. A part is shown if that cannot be read. */
 const parts = frame.task(async (signal) => {
-  const [setup, brands] = await Promise.all([needsSetup, usesBrands].map((ask) => ask(signal).catch(() => true)));
+  const [setup, brands] = await Promise.all([
+    needsSetup(signal).catch(() => true),
+    readBrands(signal).catch(() => UNKNOWN_BRANDS),
+  ]);
   if (signal.aborted) return;
-  Object.assign(session, { needsSetup: setup, usesBrands: brands });
+  Object.assign(session, { needsSetup: setup }, brands);
   redraw();
 });
 const header = document.body.appendChild(document.createElement('header'));

@@ -18,6 +18,8 @@ export const session = {
   needsSetup: false,
   /** Whether forms ask for a brand. */
   usesBrands: false,
+  /** The declared brands. @type {string[]} */
+  brands: [],
   /** The number of uploads and long changes in progress. They count as the user's activity. */
   transfers: 0,
   /** Called when the router rejects the key. @type {(wasWrite: boolean) => void} */

@@ -30,6 +30,11 @@ impl Backups {
         self.status.lock().clone()
     }
 
+    /// Records why the files of lead lists cannot be copied, or clears that with `None`.
+    pub fn set_lead_list_problem(&self, problem: Option<String>) {
+        self.status.lock().lead_list_problem = problem;
+    }
+
     /// Whether the location charges for requests.
     pub(super) fn is_in_bucket(&self) -> bool {
         self.options.place.starts_with("s3:")

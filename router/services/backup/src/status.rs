@@ -31,6 +31,8 @@ pub struct BackupStatus {
     pub search_obstacle: Option<SearchObstacle>,
     /// Why this router's last scheduled backup failed.
     pub backup_problem: Option<String>,
+    /// Why the files of lead lists are not being copied to the location.
+    pub lead_list_problem: Option<String>,
     /// Why this router last failed to replay the change log on recovered shards.
     pub replay_problem: Option<String>,
     /// Unrelated clusters with backups in the location.

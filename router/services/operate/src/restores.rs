@@ -142,8 +142,7 @@ fn restore_unconfirmed(catalog: &Catalog) -> Option<Problem> {
     Some(Problem {
         severity: Severity::Down,
         diagnostic: reason!("restore_unconfirmed", since = since.clone().unwrap_or_default(), kind).message(format!(
-            "calls are blocked, because the cluster was restored from backup {}, and opt-outs since {} may be missing",
-            restored.backup_id(),
+            "calls are blocked, because the cluster was restored from a backup, and opt-outs since {} may be missing",
             since.as_deref().unwrap_or("then")
         )),
         advice: format!(

@@ -19,7 +19,7 @@ use dnc_cluster::SharedCluster;
 use dnc_optouts::ErasableFiles;
 
 use self::leads::LeadLists;
-pub use self::leads::stored_lead_lists;
+pub use self::leads::{BackupObserver, stored_lead_lists};
 pub use self::store::{ResultStore, ScrubResultOptions};
 
 dnc_proto::handlers!(scrub, ScrubApi);
@@ -29,11 +29,18 @@ pub struct ScrubApi {
     /// Keeps the results, if a location is set.
     results: Option<ResultStore>,
     lead_lists: Option<LeadLists>,
+    backup_observer: BackupObserver,
 }
 
 impl ScrubApi {
-    pub fn new(cluster: &SharedCluster, results: Option<ResultStore>, write_timeout: Duration) -> Self {
-        Self { lead_lists: results.clone().map(|store| LeadLists::new(cluster.clone(), store, write_timeout)), results }
+    pub fn new(
+        cluster: &SharedCluster,
+        results: Option<ResultStore>,
+        write_timeout: Duration,
+        backup_observer: BackupObserver,
+    ) -> Self {
+        let lead_lists = results.clone().map(|store| LeadLists::new(cluster.clone(), store, write_timeout));
+        Self { results, lead_lists, backup_observer }
     }
 
     /// What an erasure must also cover, if this router stores anything.
@@ -59,7 +66,7 @@ impl Service for ScrubApi {
         vec![
             Box::pin(store.run_sweeper(context.cluster.clone(), context.stop.clone())),
             Box::pin(lead_lists.clone().run(context.clone())),
-            Box::pin(lead_lists.run_backups(context.clone())),
+            Box::pin(lead_lists.run_backups(context.clone(), Arc::clone(&self.backup_observer))),
         ]
     }
 }

@@ -10,7 +10,7 @@ const FRESH_MS = 60_000;
 
 /** The fields that describe a call. */
 export const callFields = () => [
-  brandField('Brand', 'any'),
+  brandField('Brand', 'Any brand'),
   field('Campaign', 'campaign', { hint: 'any' }),
   select('How you call', 'technology', [['', 'Company default'], ...Object.entries(TECHNOLOGIES)]),
 ];

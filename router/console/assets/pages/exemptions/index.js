@@ -48,7 +48,7 @@ export default function exemptions(page) {
           field('Date', 'since', { type: 'date', required: true }),
           field('Proof', 'proof', { hint: 'Order 4711, or a link' }),
           field("Consumer's name", 'consumer_name'),
-          brandField('Only for this brand', 'all brands'),
+          brandField('Only for this brand', 'All brands'),
           field('The purchase has an open contract', 'open_contract', { type: 'checkbox' }),
           field('The consent is for informational calls only', 'informational', { type: 'checkbox' }),
           nameField(),

@@ -56,7 +56,7 @@ export default function optOuts(page) {
             ['company', 'Our company'],
           ]),
           field('Request date, if earlier', 'requested_at', { type: 'date' }),
-          brandField('Only for this brand', 'all brands'),
+          brandField('Only for this brand', 'All brands'),
           nameField(),
         ],
       },

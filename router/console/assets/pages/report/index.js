@@ -2,7 +2,7 @@
 
 import { call } from '../../api.js';
 import { changes } from '../../changes.js';
-import { companyFields, newBrands, newBrandsField, saveCompany } from '../../company.js';
+import { brandChanges, brandEditor, companyFields, saveCompany } from '../../company.js';
 import { download } from '../../files.js';
 import { count, date, day } from '../../format.js';
 import { zoneName } from '../../places.js';
@@ -73,19 +73,14 @@ export default function report(page) {
         action: 'Save',
         fields: [
           companyFields(company),
-          moreOptions(
-            newBrandsField(),
-            hint(
-              `If you call under several names, add all of them: any other name counts as no brand. Your brands: ${company?.brands.join('; ') || 'none'}.`,
-            ),
-          ),
+          moreOptions(brandEditor(company?.brands ?? [])),
         ],
       },
       async (fields) => {
-        await saveCompany(fields, newBrands(fields));
+        await saveCompany(fields, brandChanges(fields));
         dispatchEvent(new Event('company-changed'));
         made.run();
-        return 'Saved the company name and time zone.';
+        return 'Saved the company settings.';
       },
     );
 

@@ -39,7 +39,8 @@ impl BackupApi {
             // Reference: The change log cannot be written, so recent changes are not backed up; check the backup
             // location.
             status.log_problem.as_ref().map(|message| reason!("change_log_failing").warning(message)),
-            status.backup_problem.as_ref().map(|message| reason!("backup_failing").warning(message)),
+            (status.backup_problem.as_ref().or(status.lead_list_problem.as_ref()))
+                .map(|message| reason!("backup_failing").warning(message)),
         ];
         let problems: Vec<_> = problems.into_iter().flatten().collect();
         let recovery_point_ms = match damage {

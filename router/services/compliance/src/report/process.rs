@@ -76,11 +76,11 @@ impl Requirement {
         let scrub_fault = call.violations.iter().find(|kind| is_scrub_fault(*kind));
         match self {
             Self::FederalList => match call.federal_age {
-                FederalAge::NoList => failed("no_federal_list", "No federal list covered the area code"),
-                age if age.fails() => failed("old_federal_list", "The federal list was more than 31 days old"),
+                FederalAge::NoList => failed("no_federal_list", "No National DNC list covered the area code"),
+                age if age.fails() => failed("old_federal_list", "The National DNC list was more than 31 days old"),
                 // A call that was not scrubbed and CLEAR relied on no list.
                 FederalAge::Unknown if scrub_fault.is_none() => {
-                    unknown("unknown_federal_list", "The federal list of that time is not known")
+                    unknown("unknown_federal_list", "The National DNC list of that time is not known")
                 }
                 _ => None,
             },

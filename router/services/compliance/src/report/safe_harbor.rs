@@ -26,7 +26,7 @@ const UNCOVERED: &str = "The audit log does not cover the whole period.";
 const UNFINISHED_LOGS: &str = "Call log imports that have not finished";
 const UNREAD_ROWS: &str = "Call log rows that were not evaluated";
 const EARLIER_REQUESTS: &str = "No one has confirmed that the requests from before this audit log were entered.";
-const NO_FEDERAL_LIST: &str = "No reported call or recorded CLEAR check used a federal list.";
+const NO_FEDERAL_LIST: &str = "No reported call or recorded CLEAR check used a National DNC list.";
 const ROLLOUT_PASSES: &str = "Calls that a rollout allowed although they were not CLEAR";
 const NO_CHECKS: &str = "No checks were recorded in this period.";
 const RECORDING_OFF: &str = "Recording was off in this period or the 31 days before it.";
@@ -86,7 +86,7 @@ fn processes(totals: &Totals, process: &ProcessTally, counted_checks: u64) -> [v
             Requirement::FederalList,
             when(
                 facts.oldest_checked_days > Some(FEDERAL_MAX_AGE_DAYS.into()),
-                "Numbers were scrubbed against a federal list that was more than 31 days old.",
+                "Numbers were scrubbed against a National DNC list that was more than 31 days old.",
             ),
             // An undetermined call is an exception, which a review can settle.
             &[&any_call, &[when(facts.oldest_federal_days.is_none() && report.undetermined == 0, NO_FEDERAL_LIST)]],
@@ -163,9 +163,12 @@ fn states(
             facts.oldest_federal_days > Some(FEDERAL_MAX_AGE_DAYS.into()) || facts.calls_without_federal_list > 0,
             &[
                 facts.oldest_federal_days.map(|days| {
-                    format!("Age in days of the oldest federal list at a reported call or a CLEAR check: {days}.")
+                    format!("Age in days of the oldest National DNC list at a reported call or a CLEAR check: {days}.")
                 }),
-                counted(facts.calls_without_federal_list, "Reported calls without a federal list for their area code"),
+                counted(
+                    facts.calls_without_federal_list,
+                    "Reported calls without a National DNC list for their area code",
+                ),
             ],
             &[
                 &missing_calls,

@@ -69,9 +69,9 @@ fn lost_key(status: &BackupStatus) -> Option<Finding> {
     Some(Finding::new(Critical, reason!("backup_key_changed", key), message, fix))
 }
 
-/// The last error of the change log or of a scheduled backup, in parentheses.
+/// The last error of the change log, of a scheduled backup or of the copy of lead lists, in parentheses.
 fn cause(status: &BackupStatus) -> String {
-    let problem = status.log_problem.as_ref().or(status.backup_problem.as_ref());
+    let problem = status.log_problem.as_ref().or(status.backup_problem.as_ref()).or(status.lead_list_problem.as_ref());
     problem.map(|problem| format!(" ({problem})")).unwrap_or_default()
 }
 

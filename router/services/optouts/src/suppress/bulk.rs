@@ -150,7 +150,9 @@ impl Suppressions {
             results[index(position)].exemptions_ended = ended;
         }
         for &(position, id) in &summary.repeats {
-            (results[index(position)].id, results[index(position)].is_repeat) = (Some(id), true);
+            let result = &mut results[index(position)];
+            // A row that finds its own entry was added by an earlier attempt of this request.
+            (result.id, result.is_repeat) = (Some(id), result.id != Some(id));
         }
         let is_new = |result: &BulkItemResult| result.outcome == BulkItemOutcome::Acknowledged && !result.is_repeat;
         if reversing.into_iter().any(|position| is_new(&results[index(position)])) {

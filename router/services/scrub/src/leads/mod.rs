@@ -34,6 +34,7 @@ use dnc_proto::v1;
 use tokio::sync::{Mutex, OwnedMutexGuard, OwnedSemaphorePermit, Semaphore};
 
 pub use self::api::routes;
+pub use self::backup::BackupObserver;
 use self::error::LeadListError;
 use crate::ResultStore;
 
