@@ -52,8 +52,10 @@ def test_the_gate_says_why_and_a_consent_key_records_only_consent(server, agent,
 
 
 def test_the_command_line_connects_as_the_server_says_and_records_the_name_of_its_key(server, tmp_path):
-    server.start()
+    server.launch()
     processes = server.processes
+    processes.run("health", "--wait", f"127.0.0.1:{server.port}")
+    server.wait_for_start(0)
     [exports] = (line.split()[1:] for line in processes.log("server").read_text().splitlines() if line.startswith("  export "))
     processes.cli_variables = dict(pair.split("=") for pair in exports)
     processes.import_list(LISTED)

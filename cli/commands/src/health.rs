@@ -9,13 +9,15 @@ use anyhow::{Context, Result, bail};
 use dnc_tls::{CaFile, Protocol};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::output;
 
 const EXIT_NOT_READY: u8 = 1;
 /// Kept short, because a container runtime kills a health check that takes longer.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+const WAIT_LIMIT: Duration = Duration::from_secs(60);
+const WAIT_INTERVAL: Duration = Duration::from_millis(200);
 /// The rest of a response is not read: only the status line decides the result.
 const MAX_RESPONSE_BYTES: u64 = 4_096;
 
@@ -32,11 +34,27 @@ pub struct HealthArgs {
     /// Check liveness (/healthz) instead of readiness (/readyz).
     #[arg(long)]
     live: bool,
+    /// Wait up to a minute for the process to start and become ready.
+    #[arg(long)]
+    wait: bool,
 }
 
 /// Queries the health endpoint and prints its response.
 pub async fn run(args: HealthArgs) -> Result<ExitCode> {
     let path = if args.live { "/healthz" } else { "/readyz" };
+    let deadline = Instant::now() + if args.wait { WAIT_LIMIT } else { Duration::ZERO };
+    let mut response = query(&args, path).await;
+    while !matches!(response, Ok((200, _))) && Instant::now() < deadline {
+        sleep(WAIT_INTERVAL).await;
+        response = query(&args, path).await;
+    }
+    let (status, message) = response?;
+    output::line(format_args!("{} returned {status} for {path}: {message}", args.address))?;
+    Ok(if status == 200 { ExitCode::SUCCESS } else { ExitCode::from(EXIT_NOT_READY) })
+}
+
+/// Returns the status and the first line of the body.
+async fn query(args: &HealthArgs, path: &str) -> Result<(u16, String)> {
     let get = async {
         let first = http_get(&args.address, args.ca.as_deref(), path).await;
         let is_http = first.as_ref().is_ok_and(|response| response.starts_with("HTTP/"));
@@ -54,9 +72,7 @@ pub async fn run(args: HealthArgs) -> Result<ExitCode> {
         .with_context(|| format!("no response within {} s", REQUEST_TIMEOUT.as_secs()))
         .and_then(|result| result);
     let response = response.with_context(|| format!("failed to query {}{path}", args.address))?;
-    let (status, message) = (parse_status(&response)?, first_body_line(&response));
-    output::line(format_args!("{} returned {status} for {path}: {message}", args.address))?;
-    Ok(if status == 200 { ExitCode::SUCCESS } else { ExitCode::from(EXIT_NOT_READY) })
+    Ok((parse_status(&response)?, first_body_line(&response).into()))
 }
 
 async fn http_get(address: &str, ca: Option<&Path>, path: &str) -> Result<String> {

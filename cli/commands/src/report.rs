@@ -290,7 +290,7 @@ fn list_row(list: &ListStats) -> Vec<String> {
         list.registry.clone(),
         list.r#type.clone(),
         list.state.clone(),
-        thousands(list.numbers),
+        list.version.map_or_else(dash, |_| thousands(list.numbers)),
         list.version.map_or_else(dash, |version| version.to_string()),
         list.oldest_list_date.clone().unwrap_or_else(dash),
         list.last_sync.as_ref().map_or_else(dash, |sync| format!("{} {}", sync.status, sync.completed_at)),

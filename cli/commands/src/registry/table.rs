@@ -24,7 +24,7 @@ pub fn print_list(registries: &[Registry]) -> Result<()> {
                 format!("{} days", registry.max_age_days),
                 registry.stale_in_days.map_or_else(|| "-".into(), format_expiry),
                 if registry.active_version == 0 { "-".into() } else { registry.active_version.to_string() },
-                output::thousands(registry.numbers),
+                if registry.active_version == 0 { "-".into() } else { output::thousands(registry.numbers) },
                 format_coverage(registry),
             ]
         })

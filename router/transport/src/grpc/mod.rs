@@ -65,6 +65,8 @@ pub fn services(
         tonic_reflection::server::Builder::configure()
             .register_encoded_file_descriptor_set(v1::DESCRIPTORS)
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
+            // Tools need `google.rpc.ErrorInfo` to print the details of an error.
+            .register_encoded_file_descriptor_set(tonic_types::pb::FILE_DESCRIPTOR_SET)
     };
     // Many tools support only v1alpha.
     let (reflection, reflection_v1alpha) = (reflection_builder().build_v1()?, reflection_builder().build_v1alpha()?);

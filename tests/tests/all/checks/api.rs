@@ -206,6 +206,13 @@ async fn routers_serve_grpc_health_and_reflection() -> Result<()> {
             "internal services should not be listed: {names:?}"
         );
 
+        let message_request = Some(MessageRequest::FileContainingSymbol("google.rpc.ErrorInfo".into()));
+        let request = ServerReflectionRequest { host: String::new(), message_request };
+        let response =
+            client.server_reflection_info(tokio_stream::iter([request])).await?.into_inner().message().await?;
+        let file = response.and_then(|response| response.message_response);
+        ensure!(matches!(file, Some(MessageResponse::FileDescriptorResponse(_))), "{file:?}");
+
         let message_request = Some(v1alpha::server_reflection_request::MessageRequest::ListServices(String::new()));
         let request = v1alpha::ServerReflectionRequest { host: String::new(), message_request };
         let mut client = v1alpha::server_reflection_client::ServerReflectionClient::new(channel);
