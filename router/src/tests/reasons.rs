@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
 use dnc_client::Client;
+use dnc_cluster::Cluster;
 use dnc_cluster::testing::FakeCluster;
 use dnc_core::base::failure::InvalidField;
 use dnc_proto::v1;
@@ -149,4 +150,16 @@ fn long_error_is_truncated_in_the_middle_to_fit_grpc_trailers() {
     assert!(status.message().ends_with("WARNING"));
     status.add_header(&mut trailers).unwrap();
     assert!(trailers.values().map(|value| value.len()).sum::<usize>() < 7_500);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_consent_role_waits_until_no_older_release_must_read_it() {
+    let fake = FakeCluster::default();
+    fake.change(dnc_core::catalog::Change::RaiseLevel { to: dnc_core::base::release::LEVEL_6 });
+    let request = Request::post("/api/v1/dnc/keys").header("content-type", "application/json");
+    let request = request.body(json!({"name": "agent", "role": "consent"}).to_string().into()).unwrap();
+    let response = services(&fake, Options::default(), None).rest(Arc::new(String::new)).oneshot(request).await;
+    let problem: Value = serde_json::from_slice(&to_bytes(response.into_body(), usize::MAX).await.unwrap()).unwrap();
+    assert_eq!(problem["reason"], "upgrade_unfinished", "{problem}");
+    assert!(fake.snapshot().catalog.keys.all.is_empty());
 }

@@ -194,7 +194,7 @@ async fn scrub(
     };
     crate::upload::print_notes(&record.diagnostics);
     if !record.import_id.is_empty() {
-        crate::output::note(format_args!("to see this receipt again: dnc imports show {}", record.import_id));
+        crate::output::note(format_args!("to see this receipt again: dnc imports show {}", receipt.scrub_id));
     }
     Ok(ScrubOutcome { receipt, is_unchecked })
 }

@@ -179,7 +179,11 @@ impl History {
         Ok(v1::FinishImportRecordResponse { state: record_to_proto(job).state })
     }
 
+    /// For a scrub, the ID can also be that of its receipt.
     pub async fn get(&self, tenant: TenantId, import_id: &str) -> Result<Job, Error> {
+        if let Some(scrub_id) = import_id.strip_prefix("scrub-") {
+            return self.find_scrub(tenant, parse_id("import_id", scrub_id)?).await?.ok_or(Error::UnknownImport);
+        }
         let id = parse_id("import_id", import_id)?;
         self.require_ready().await?;
         self.read(tenant, id).await?.filter(|job| JobKind::PUBLIC.contains(&job.kind)).ok_or(Error::UnknownImport)

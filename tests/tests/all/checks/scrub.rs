@@ -40,6 +40,7 @@ async fn a_scrub_applies_opt_outs_and_exemptions_and_can_be_traced_in_the_audit_
         "{receipt}"
     );
     let id = receipt["scrub_id"].as_str().context("the receipt has no scrub ID")?;
+    cli.expect_output(&format!("imports show {id}"), "leads.csv")?;
     until(READY_TIMEOUT, "the audit record", async || {
         Ok(cli.run("audit history 3125559002 -o json")?.contains(id).then_some(()))
     })

@@ -2,6 +2,7 @@
 
 pub mod bad_input;
 pub mod bulk_writes;
+pub mod consent;
 pub mod erase;
 pub mod history;
 pub mod lead_lists;

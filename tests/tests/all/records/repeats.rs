@@ -68,3 +68,15 @@ async fn a_file_without_the_expiry_column_does_not_lengthen_a_consent() -> Resul
     }
     cli.dev.stop().await
 }
+
+#[tokio::test]
+async fn a_request_that_is_sent_again_reports_its_rows_as_added() -> Result<()> {
+    let cli = DevCli::start().await?;
+    import(&cli, &format!("Phone\n{FIRST}\n"), "", "")?;
+    cli.write("more.csv", &format!("Phone\n{FIRST}\n{SECOND}\n"))?;
+    for _ in 0..2 {
+        cli.expect_output("suppress bulk-add more.csv --reason crm --added-by crm", "1 was already on the list")?;
+    }
+    assert_eq!((entries(&cli, FIRST)?, entries(&cli, SECOND)?), (1, 1));
+    cli.dev.stop().await
+}

@@ -21,10 +21,7 @@ pub fn parse_list_id(id: &str) -> Result<RequestId> {
 impl LeadLists {
     /// The record of a scrub, by its own ID or that of the receipt.
     pub(super) async fn find_scrub(&self, tenant: TenantId, id: &str) -> Result<Job> {
-        let job = match id.strip_prefix("scrub-").and_then(|id| id.parse().ok()) {
-            Some(id) => self.history.find_scrub(tenant, id).await?.ok_or(dnc_history::Error::UnknownImport)?,
-            None => self.history.get(tenant, id).await?,
-        };
+        let job = self.history.get(tenant, id).await?;
         if job.kind != JobKind::Scrub || job.details.source == dnc_history::RECHECK_SOURCE {
             return Err(InvalidField::new("id", "must be the ID of a lead file's scrub").into());
         }
