@@ -32,7 +32,7 @@ SEED ?= 1
 MINUTES ?= 1
 SEEDS ?= 3
 
-.PHONY: help setup setup-ci areas debug build-tests build dist tools pgo demo test check test-cluster test-generated-clients test-client-mocks test-first-run test-ftc lint-workflows test-upgrade test-upgrade-offline api-test client-test clients test-clients test-hours test-year test-server test-integrations test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare bench-scrub flame instructions soak sim chaos chaos-smoke chaos-mutants fuzz nightly ci
+.PHONY: help setup setup-ci areas debug build-tests build dist release test-release tools pgo demo test check test-cluster test-generated-clients test-client-mocks test-first-run test-ftc lint-workflows test-upgrade test-upgrade-offline api-test client-test clients test-clients test-hours test-year test-server test-integrations test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare bench-scrub flame instructions soak sim chaos chaos-smoke chaos-mutants fuzz nightly ci
 
 help:        ## list the targets
 	@grep -E '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/:.*## +/\t/' | expand -t 22
@@ -55,8 +55,11 @@ build-tests: setup ## build the tests and install what they need, without runnin
 build: setup ## build the optimized binary, for production and benchmarks
 	cargo build --release --workspace --bin dnc
 
-dist: setup  ## build the binary for packages and images: dnc-cli alone, with link-time optimization
-	cargo build --profile dist --package dnc-cli --bin dnc --locked
+dist:        ## build the portable binary for archives, packages and images: dnc-cli alone, with link-time optimization
+	binary="$$(deploy/release/binary.sh)" && install -D "$$binary" $(CARGO_TARGET_DIR)/dist/dnc
+
+release:     ## build all files of a release, for x86-64 and arm64, into artifacts/ in the target directory; needs Node.js 20
+	deploy/release/build.sh
 
 tools: setup ## build dnc and the test tools: dnc-bench, dnc-chaos, dnc-sim
 	cargo build --release --workspace --bins
@@ -164,6 +167,12 @@ test-deb: $(BUILD_SHIPPED) ## install, use, upgrade, remove and purge the packag
 test-deb-image: $(BUILD_SHIPPED) ## build and test the image that is made from the package; needs root
 	DNC=$(SHIPPED) tools/image/test-package.sh
 
+# The images get an empty base, so that the test needs no registry. test-deb-image runs one.
+test-release: ## build a release and test its files: symbols, install script, the quick start on a clean system, arm64 in QEMU; needs root
+	@tools/setup.sh --test-release
+	OUT=$(CARGO_TARGET_DIR)/test-release BASE=scratch FAST=1 deploy/release/build.sh
+	FILES=$(CARGO_TARGET_DIR)/test-release "$$(tools/python.sh helm/tests/requirements.txt)" -m pytest -q -p no:cacheprovider tests/release
+
 image: $(BUILD_SHIPPED) ## build the container image
 	DNC=$(SHIPPED) deploy/image/build.sh
 
@@ -257,9 +266,9 @@ chaos-mutants: setup ## inject known bugs and report which scenario finds each; 
 fuzz: setup  ## run each fuzz target. Options: FUZZ_SECONDS=600 TARGETS="resp sip"
 	tools/fuzz.sh "$(FUZZ_SECONDS)" $(TARGETS)
 
-NIGHTLY = tests interfaces packages faults
+NIGHTLY = tests interfaces packages release faults
 .PHONY: $(addprefix nightly-,$(NIGHTLY))
-nightly:     ## the checks that are too slow for CI, in the four parts below; takes hours, needs root
+nightly:     ## the checks that are too slow for CI, in the five parts below; takes hours, needs root
 	$(MAKE) --keep-going $(addprefix nightly-,$(NIGHTLY))
 
 nightly-tests: ## all tests and both upgrades on the optimized binary, and the instruction counts
@@ -270,6 +279,8 @@ nightly-interfaces: ## the API, clients, calling hours, integrations, console an
 
 nightly-packages: ## the chart, the image and the Debian package
 	$(MAKE) test-chart test-image test-deb test-deb-image
+
+nightly-release: test-release ## the files of a release
 
 nightly-faults: ## simulation, fuzzing and chaos
 	$(MAKE) sim fuzz chaos SEEDS=500 MINUTES=2

@@ -6,6 +6,8 @@
 #   tools/rocksdb.sh --where  names its folder, and builds nothing
 #   tools/rocksdb.sh --env    builds it, and prints what cargo must know: eval "$(tools/rocksdb.sh --env)"
 #
+# With ZIG (a zig binary) and ZIG_TARGET, it builds a separate library for that target, with Zig's C++ library.
+#
 # Where it is not sure of the right flags it prints and builds nothing: then the crate does it by itself.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -26,6 +28,11 @@ flags=(
     -DOS_LINUX -DROCKSDB_PLATFORM_POSIX -DROCKSDB_LIB_IO_POSIX -DROCKSDB_SCHED_GETCPU_PRESENT
     -DROCKSDB_AUXV_GETAUXVAL_PRESENT -DROCKSDB_FALLOCATE_PRESENT -DROCKSDB_RANGESYNC_PRESENT
 )
+compiler=("${CXX:-clang++}")
+if [ -n "${ZIG_TARGET:-}" ]; then
+    compiler=("$ZIG" c++)
+    flags+=(-target "$ZIG_TARGET" -g0 "-DBUILT_WITH_ZIG=$("$ZIG" version)")
+fi
 version="$(sed -n '/^name = "librocksdb-sys"$/{n;s/^version = "\(.*\)"$/\1/p}' Cargo.lock)"
 target="$(realpath -m "${CARGO_TARGET_DIR:-target}")"
 folder="$target/rocksdb-${version#*+}-$(cat - tools/rocksdb_crc32c.cc <<<"$version ${flags[*]}" | sha256sum | cut -c1-8)"
@@ -48,7 +55,7 @@ build() {
     split --number=l/12 --additional-suffix=.cc "$part/all" "$part/part-"
     cp "$crate/build_version.cc" tools/rocksdb_crc32c.cc "$part/"
     (cd "$part" && printf '%s\n' *.cc) | xargs -P "$(nproc)" -I{} \
-        "${CXX:-clang++}" "${flags[@]}" -I"$crate/rocksdb/include" -I"$crate/rocksdb" -I"$crate" -I"$lz4/liblz4/lib" -c "$part/{}" -o "$part/{}.o"
+        "${compiler[@]}" "${flags[@]}" -I"$crate/rocksdb/include" -I"$crate/rocksdb" -I"$crate" -I"$lz4/liblz4/lib" -c "$part/{}" -o "$part/{}.o"
     ar crs "$part/librocksdb.a" "$part"/*.o
     rm "$part"/*.cc "$part"/*.o "$part/all"
     # Whole or not there.

@@ -14,6 +14,8 @@
 #   --trace         strace, to count the files that a history opens
 #   --flame         perf and inferno (from crates.io), for flame graphs
 #   --deb           the dpkg tools and cargo-deb (from crates.io, into the target directory), to build the Debian package
+#   --release       buildah, the binutils of both architectures, and cargo-sbom (from crates.io, into the target directory)
+#   --test-release  mmdebstrap, ip and QEMU, to test the files of a release
 #   --test-deb      mmdebstrap, systemd-nspawn and curl, to test the package
 #   --console       Chromium, for the console tests. Install Node.js 20 yourself: Debian 12's is too old
 #   --server        Pebble, nginx and Caddy, for the tests of `dnc server`
@@ -90,6 +92,17 @@ missing_packages() {
             has strip || echo binutils
             has xz || echo xz-utils
             ;;
+        --release)
+            has buildah || echo buildah
+            has aarch64-linux-gnu-strip || echo binutils-aarch64-linux-gnu
+            has x86_64-linux-gnu-strip || echo binutils-x86-64-linux-gnu
+            ;;
+        --test-release)
+            has mmdebstrap || echo mmdebstrap
+            has ip || echo iproute2
+            has qemu-aarch64-static || echo qemu-user-static
+            any_file /usr/aarch64-linux-gnu/lib/libc.so.6 || echo libc6-arm64-cross
+            ;;
         --test-deb)
             has mmdebstrap || echo mmdebstrap
             has systemd-nspawn || echo systemd-container
@@ -130,14 +143,13 @@ install_inferno() {
     cargo install --quiet --locked inferno
 }
 
-# It only copies files into an archive, so it is built without optimization and without compressors of its own.
-install_cargo_deb() {
-    local version=3.8.0
-    local root="$target/cargo-deb"
-    if [ "$("$root/bin/cargo-deb" --version 2>/dev/null)" = "cargo-deb $version" ]; then return; fi
-    echo "installing: cargo-deb $version, into $root"
+# install_cargo_tool NAME VERSION: these tools do little work, so they are built without optimization or optional features.
+install_cargo_tool() {
+    local root="$target/$1"
+    if grep -qs "^\"$1 $2 " "$root/.crates.toml"; then return; fi
+    echo "installing: $1 $2, into $root"
     cargo install --quiet --locked --force --debug --config profile.dev.debug=false --config profile.dev.incremental=false \
-        --no-default-features --root "$root" --version "$version" cargo-deb
+        --no-default-features --root "$root" --version "$2" "$1"
 }
 
 has cargo || apt_fail "cargo is missing: install Rust from https://rustup.rs, then run this again"
@@ -153,6 +165,7 @@ for group in --build "$@"; do
         --tests) unpack_sshd ;;
         --bench) install_valkey ;;
         --flame) install_inferno ;;
-        --deb) install_cargo_deb ;;
+        --deb) install_cargo_tool cargo-deb 3.8.0 ;;
+        --release) install_cargo_tool cargo-sbom 0.10.0 ;;
     esac
 done

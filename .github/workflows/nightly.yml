@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [tests, interfaces, packages, faults]
+        part: [tests, interfaces, packages, release, faults]
     container:
       image: rust:1.95.0-bookworm
       # For network namespaces and nested containers.

@@ -2,9 +2,11 @@
 # Builds the Debian package from a locally built binary, and prints its path. cli/Cargo.toml lists the package's contents.
 # This script prepares the generated files.
 #
-#   DNC     the binary (default: the output of `make dist`)
-#   OUT     the output directory (default: debian in the target directory)
-#   FAST=1  gzip instead of xz: a larger package in a fraction of the time
+#   DNC       the binary (default: the output of `make dist`)
+#   ARCH      x86_64 or aarch64 (default: this machine's)
+#   PACKAGED  the portable binary for ARCH, if DNC is for another architecture
+#   OUT       the output directory (default: debian in the target directory)
+#   FAST=1    gzip instead of xz: a larger package in a fraction of the time
 set -euo pipefail
 umask 022
 DNC="${DNC:+$(realpath "$DNC")}"
@@ -14,6 +16,7 @@ cd "$(dirname "$0")/../.."
 target="$(realpath -m "${CARGO_TARGET_DIR:-target}")"
 DNC="${DNC:-$target/dist/dnc}"
 OUT="${OUT:-$target/debian}"
+ARCH="${ARCH:-$(uname -m)}"
 tools/setup.sh --deb >&2
 
 version="$(sed -n '/^\[workspace.package\]/,/^$/s/^version = "\(.*\)"$/\1/p' Cargo.toml)"
@@ -29,9 +32,14 @@ export SOURCE_DATE_EPOCH
 work="$(mktemp -d)"
 trap 'rm -rf "$work"' EXIT
 stage="$work/release"
+cross=()
+if [ "$ARCH" != "$(uname -m)" ]; then
+    stage="$work/$ARCH-unknown-linux-gnu/release"
+    cross=(--target "$ARCH-unknown-linux-gnu" --variant cross)
+fi
 mkdir -p "$stage"/{completions,doc,etc,man,units} "$OUT"
 
-strip --strip-unneeded --remove-section=.comment --remove-section=.note -o "$stage/dnc" "$DNC"
+"$ARCH-linux-gnu-strip" --strip-unneeded --remove-section=.comment --remove-section=.note -o "$stage/dnc" "${PACKAGED:-$DNC}"
 for shell in bash zsh fish; do "$DNC" completions "$shell" >"$stage/completions/$shell"; done
 "$DNC" man --to "$stage/man" >/dev/null
 gzip -9n "$stage"/man/*.1
@@ -99,4 +107,4 @@ third_party | gzip -9n >"$stage/doc/third-party.txt.gz"
 compression=(--compress-system)
 if [ -n "${FAST:-}" ]; then compression+=(--fast --compress-type gz); fi
 CARGO_TARGET_DIR="$work" XZ_DEFAULTS=-T0 \
-    "$target/cargo-deb/bin/cargo-deb" --package dnc-cli --no-build --no-strip --locked "${compression[@]}" --output "$OUT/"
+    "$target/cargo-deb/bin/cargo-deb" --package dnc-cli --no-build --no-strip --locked "${cross[@]}" "${compression[@]}" --output "$OUT/"
