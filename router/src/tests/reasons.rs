@@ -5,7 +5,6 @@ use std::sync::Arc;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
 use dnc_client::Client;
-use dnc_cluster::Cluster;
 use dnc_cluster::testing::FakeCluster;
 use dnc_core::base::failure::InvalidField;
 use dnc_proto::v1;
