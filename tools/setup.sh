@@ -100,7 +100,7 @@ missing_packages() {
         --test-release)
             has mmdebstrap || echo mmdebstrap
             has ip || echo iproute2
-            has qemu-aarch64-static || echo qemu-user-static
+            has qemu-aarch64 || echo qemu-user
             any_file /usr/aarch64-linux-gnu/lib/libc.so.6 || echo libc6-arm64-cross
             ;;
         --test-deb)

@@ -58,7 +58,7 @@ def test_the_package_and_the_image_have_the_binary_of_the_archive(files, version
 
 def test_the_arm64_binary_passes_the_demo_in_qemu(repository, binary_of, tmp_path):
     emulated = tmp_path / "dnc"
-    emulated.write_text(f'#!/bin/sh\nexec qemu-aarch64-static -L /usr/aarch64-linux-gnu {binary_of("aarch64")} "$@"\n')
+    emulated.write_text(f'#!/bin/sh\nexec qemu-aarch64 -L /usr/aarch64-linux-gnu {binary_of("aarch64")} "$@"\n')
     emulated.chmod(0o755)
     assert "LISTED" in output(repository / "tools/demo.sh", env=os.environ | {"DNC": str(emulated)}, text=True, timeout=600)
 
