@@ -253,6 +253,9 @@ def exemption(fields):
 def registry(fields):
     """What fetching needs means nothing without a place to fetch from, and not every type of list is added to."""
     fields = without(fields, "sync_adds", "jurisdiction")
+    if fields.get("grace_days"):
+        # Only a state's list has them.
+        fields = {**fields, "grace_days": min(fields["grace_days"], 90) if fields.get("type") == "state" else 0}
     if not isinstance(fields.get("url"), str) or fields.get("type") == "internal":
         fields = without(fields, "url", "lookup_url", "api_key", "schedule")
     else:
@@ -300,6 +303,12 @@ def body(path, fields):
         fields = {**fields, "reading": {**fields["reading"], "default_country": 1, "national_digits": 10}}
     if path.endswith(("/registries", "/registries/{id}")):
         return registry(fields)
+    if path.endswith("/tenants") and "name" not in fields:
+        # A change of all tenants has only what they can share.
+        return {"settings": without(settings(fields.get("settings") or {}), "edition")}
+    if path.endswith("/law/import"):
+        # The schema cannot say which text is a law table.
+        return {**without(fields, "text"), "built_in": True}
     if path.endswith(("/tenants", "/tenants/{name}")):
         return terms(fields)
     if path.endswith("/dnc/policies"):
