@@ -10,7 +10,7 @@
 namespace rocksdb::crc32c {
 
 #ifdef __x86_64__
-__attribute__((target("sse4.2"))) static uint32_t ExtendSse42(uint32_t crc, const char* data, size_t size) {
+__attribute__((target("sse4.2,crc32"))) static uint32_t ExtendSse42(uint32_t crc, const char* data, size_t size) {
   uint64_t state = ~crc;
   for (; size >= 8; data += 8, size -= 8) state = __builtin_ia32_crc32di(state, DecodeFixed64(data));
   return ExtendPortable(~static_cast<uint32_t>(state), data, size);
