@@ -71,10 +71,7 @@ export default function report(page) {
         title: 'Company',
         text: 'Reports and evidence files show your legal name. Report days follow the time zone.',
         action: 'Save',
-        fields: [
-          companyFields(company),
-          moreOptions(brandEditor(company?.brands ?? [])),
-        ],
+        fields: [companyFields(company), moreOptions(brandEditor(company?.brands ?? []))],
       },
       async (fields) => {
         await saveCompany(fields, brandChanges(fields));
