@@ -24,6 +24,7 @@ def gate(server, authorization, number):
     with closing(server.connect()) as connection:
         connection.request("GET", f"/api/v1/dnc/gate/{number}?{AI_CALL}", headers={"authorization": authorization})
         response = connection.getresponse()
+        assert not (response.headers["dnc-verdict"] == "LISTED" and response.headers["dnc-next-allowed"])
         return response.status, json.loads(response.read() or "{}").get("params"), response.headers["dnc-warnings"]
 
 
@@ -61,12 +62,18 @@ def test_the_command_line_connects_as_the_server_says_and_records_the_name_of_it
     processes.import_list(LISTED)
     assert "federal" in processes.run("status", code=None).stdout
     processes.run("key", "add", "crm", "--role=compliance", "--out=crm.key")
+    for name in "old", "twice", "twice":
+        processes.run("key", "add", name, "--role=reader")
+    assert "(old) is revoked" in processes.run("key", "remove", "old").stdout
+    assert "several keys" in processes.run("key", "remove", "twice", code=2).stderr
 
     # The server's own CA stands in for the system's.
     processes.cli_variables |= {"SSL_CERT_FILE": processes.cli_variables.pop("DNC_CA"), "DNC_KEY_FILE": "crm.key"}
     processes.run("suppress", "add", LEAD, "--reason=asked")
     [entry] = json.loads(processes.run("suppress", "show", LEAD, "--output=json").stdout)["suppressions"]
     assert entry["added_by"] == "crm"
+    today = entry["added_at"][:10]
+    assert LEAD in processes.run("suppress", "list", f"--from={today}", f"--until={today}").stdout
 
     del processes.cli_variables["SSL_CERT_FILE"]
     assert "--ca" in processes.run("check", LEAD, code=2).stderr

@@ -6,9 +6,10 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use clap::{Subcommand, ValueEnum};
 use dnc_client::Client;
+use dnc_core::catalog::access::KeyId;
 use dnc_proto::v1::{ApiKey, CreateKeyRequest, CreatedKey, RotateKeyRequest};
 use jiff::{SignedDuration, Span};
 
@@ -29,7 +30,7 @@ enum KeyCommand {
     Create(CreateArgs),
     /// Show a key, without its secret.
     Show {
-        /// The key's ID.
+        /// The key's ID or name.
         id: String,
         #[command(flatten)]
         client_args: ClientArgs,
@@ -44,7 +45,7 @@ enum KeyCommand {
     /// Revoke an API key immediately. Once this returns, no router accepts the key.
     #[command(name = "remove", alias = "revoke")]
     Revoke {
-        /// Key ID, as shown by `dnc key list`.
+        /// The key's ID or name, as shown by `dnc key list`.
         id: String,
         #[command(flatten)]
         client_args: ClientArgs,
@@ -82,7 +83,7 @@ struct CreateArgs {
 
 #[derive(clap::Args)]
 struct RotateArgs {
-    /// ID of the key to replace.
+    /// ID or name of the key to replace.
     id: String,
     /// How long the old key stays valid (at least 1 minute).
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "24h")]
@@ -161,7 +162,7 @@ async fn create(args: CreateArgs) -> Result<()> {
 
 async fn rotate(args: RotateArgs) -> Result<()> {
     let request = RotateKeyRequest {
-        id: args.id,
+        id: resolve_id(&args.id, &args.client_args).await?,
         overlap: args.overlap,
         expires_in: args.expires_in,
         keep_expiry: args.keep_expiry,
@@ -176,8 +177,29 @@ const HEADER: [&str; 8] = ["ID", "NAME", "TENANT", "ROLE", "STATE", "EXPIRES", "
 
 async fn show(id: &str, client_args: &ClientArgs) -> Result<()> {
     let list = call(client_args, "failed to list the keys", Client::list_keys).await?;
-    let key = list.keys.iter().find(|key| key.id == id).context("there is no key with this ID; see `dnc key list`")?;
+    let key = find(&list.keys, id)?;
     client_args.output.print(key, |key| output::table(&HEADER, [row(key)]))
+}
+
+/// Finds a key by its ID or name. Several keys can have one name, as after a rotation.
+fn find<'a>(keys: &'a [ApiKey], id_or_name: &str) -> Result<&'a ApiKey> {
+    let named = Vec::from_iter(keys.iter().filter(|key| key.name == id_or_name && key.revoked_at.is_none()));
+    match (keys.iter().find(|key| key.id == id_or_name), &named[..]) {
+        (Some(key), _) | (None, &[key]) => Ok(key),
+        (None, []) => bail!("there is no key with this ID or name; see `dnc key list`"),
+        (None, _) => {
+            let ids = Vec::from_iter(named.iter().map(|key| key.id.as_str()));
+            bail!("several keys have this name, so give one's ID: {}", ids.join(", "))
+        }
+    }
+}
+
+async fn resolve_id(id_or_name: &str, client_args: &ClientArgs) -> Result<String> {
+    if id_or_name.parse::<KeyId>().is_ok() {
+        return Ok(id_or_name.into());
+    }
+    let list = call(client_args, "failed to list the keys", Client::list_keys).await?;
+    Ok(find(&list.keys, id_or_name)?.id.clone())
 }
 
 async fn list(client_args: &ClientArgs) -> Result<()> {
@@ -209,7 +231,8 @@ fn row(key: &ApiKey) -> Vec<String> {
 }
 
 async fn revoke(id: &str, client_args: &ClientArgs) -> Result<()> {
-    let send = async |client: &Client| client.revoke_key(id).await;
+    let id = resolve_id(id, client_args).await?;
+    let send = async |client: &Client| client.revoke_key(&id).await;
     call_and_print(client_args, "failed to revoke the key", send, |key| {
         output::line(format_args!("key {} ({}) is revoked: no router accepts it", key.id, key.name))
     })

@@ -31,6 +31,7 @@ pub mod leads;
 pub mod mistyped;
 pub mod output;
 pub mod pages;
+mod period;
 pub mod policy;
 mod progress;
 pub mod reassigned;

@@ -14,6 +14,7 @@ pub struct Table<'a> {
     rows: Vec<Vec<String>>,
     keeps_blanks: bool,
     verdict_column: Option<usize>,
+    optional_columns: &'a [&'a str],
 }
 
 // === impl Table ===
@@ -24,7 +25,7 @@ impl<'a> Table<'a> {
         rows: impl IntoIterator<Item = impl IntoIterator<Item = impl Into<String>>>,
     ) -> Self {
         let rows = rows.into_iter().map(|row| row.into_iter().map(Into::into).collect()).collect();
-        Self { header, rows, keeps_blanks: false, verdict_column: None }
+        Self { header, rows, keeps_blanks: false, verdict_column: None, optional_columns: &[] }
     }
 
     /// Leaves empty cells blank.
@@ -35,6 +36,11 @@ impl<'a> Table<'a> {
     /// Colors the verdicts that start the cells of the column with this name.
     pub fn color_verdicts(self, column: &str) -> Self {
         Self { verdict_column: self.header.iter().position(|name| *name == column), ..self }
+    }
+
+    /// Names the columns that a narrow terminal omits, least important first. Piped output has all columns.
+    pub fn optional(self, optional_columns: &'a [&'a str]) -> Self {
+        Self { optional_columns, ..self }
     }
 
     /// Prints the table on stdout.
@@ -75,13 +81,22 @@ impl<'a> Table<'a> {
         std::iter::once(header).chain(self.cells()).map(align).collect()
     }
 
-    /// Wraps the last column to fit `width`. If the others leave no room for that, each row becomes a block of fields.
+    /// Omits optional columns and wraps the last one to fit `width`. If that is not enough, each row becomes a block of
+    /// fields.
     fn fitted(&self, width: usize) -> Vec<String> {
         let widths = self.widths();
         let Some((last, others)) = widths.split_last() else { return Vec::new() };
         let indent: usize = others.iter().map(|width| width + 2).sum();
         if indent + last <= width || self.rows.is_empty() {
             return self.lines();
+        }
+        if let [omitted, rest @ ..] = self.optional_columns
+            && indent + MIN_WRAPPED_WIDTH > width
+        {
+            let kept = Vec::from_iter((0..widths.len()).filter(|column| self.header[*column] != *omitted));
+            let header = Vec::from_iter(kept.iter().map(|column| self.header[*column]));
+            let rows = self.rows.iter().map(|row| kept.iter().filter_map(|column| row.get(*column)));
+            return Table { keeps_blanks: self.keeps_blanks, ..Table::new(&header, rows) }.optional(rest).fitted(width);
         }
         if indent + MIN_WRAPPED_WIDTH <= width {
             let wrap_row = |mut row: Vec<String>| {
@@ -146,6 +161,13 @@ mod tests {
         assert_eq!(table.fitted(100), table.lines());
         assert_eq!(table.fitted(32), ["ID  BY  WHY", "7   -   asked on a call not to\n        be called again"]);
         assert_eq!(table.fitted(31), ["ID   7\nWHY  asked on a call not to be\n     called again"]);
+    }
+
+    #[test]
+    fn only_a_narrow_terminal_omits_optional_columns() {
+        let table = Table::new(&["ID", "BY", "WHY"], [["0123456789", "agent-7", "asked"]]).optional(&["ID", "BY"]);
+        assert_eq!(table.fitted(26), table.lines());
+        assert_eq!(table.fitted(25), ["BY       WHY", "agent-7  asked"]);
     }
 
     #[test]

@@ -139,7 +139,7 @@ enum Command {
     Replay {
         #[command(flatten)]
         webhook: WebhookNameArgs,
-        /// A time such as 2026-12-20T14:30:00-05:00, or how long ago, such as 2h.
+        /// A date (UTC), a time such as 2026-12-20T14:30:00-05:00, or how long ago, such as 2h.
         #[arg(long = "from", alias = "since", value_name = "TIME")]
         since: String,
     },
@@ -296,11 +296,7 @@ pub fn run(args: WebhookArgs) -> crate::CommandFuture {
                 call_and_print(&client_args, "failed to skip the events", send, print).await
             }
             Command::Replay { webhook: WebhookNameArgs { name, client_args }, since } => {
-                let start_time = since
-                    .parse::<jiff::SignedDuration>()
-                    .ok()
-                    .and_then(|ago| dnc_clock::timestamp().checked_sub(ago.abs()).ok());
-                let since = start_time.map_or(since, |time| time.to_string());
+                let since = crate::period::start_time(since);
                 let send = async |client: &Client| client.replay_events(ReplayEventsRequest { name, since }).await;
                 let print = |webhook: &Webhook| print_confirmation(webhook, "the replay has started");
                 call_and_print(&client_args, "failed to start the replay", send, print).await
@@ -421,7 +417,9 @@ fn print_log(DeliveryLog { attempts, parked }: &DeliveryLog) -> Result<()> {
         ]
         .map(String::from)
     });
-    output::table(&["TIME", "EVENT", "TYPE", "NUMBER", "MS", "RESULT"], rows)?;
+    output::Table::new(&["TIME", "EVENT", "TYPE", "NUMBER", "MS", "RESULT"], rows)
+        .optional(&["EVENT", "MS"])
+        .print()?;
     if parked.is_empty() {
         return Ok(());
     }

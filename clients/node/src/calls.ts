@@ -115,8 +115,8 @@ export function gate({ phone_number, ...parameters }: Check, { failoverMs, check
 }
 
 export function recordConsent({ basis, ...consent }: Consent, timeouts: Timeouts): Call<Exemption> {
-  if (!['consent', 'express_consent'].includes(basis)) {
-    throw new TypeError('basis must be consent (written) or express_consent');
+  if (!['consent', 'express_consent'].includes(basis) || 'ground' in consent) {
+    throw new TypeError('give basis, as consent (written) or express_consent, and no ground');
   }
   return {
     // Routers before release 0.5 know only the name `ground`.

@@ -138,7 +138,11 @@ async def main(url: str, key_file: str, ca_file: str, number: str) -> None:
     async with AsyncClient(url, api_key=Path(key_file).read_text(), ca_file=ca_file) as dnc:
         agent = VoiceAgent(dnc, outbox=Path("outbox"))
         await agent.flush()
-        await agent.record_consent(number, signed_on=date.today(), proof="https://crm.example/forms/81")
+        try:
+            await agent.record_consent(number, signed_on=date.today(), proof="https://crm.example/forms/81")
+        except DncError as error:
+            # For example, the person has opted out. The gate decides either way.
+            log.warning("the consent was not recorded: %s", error.code or "no valid response")
         print("called" if await agent.call(number, talk) else "not called")
 
 

@@ -19,10 +19,10 @@ pub struct EvidenceArgs {
     /// Phone number.
     number: String,
     /// Start date in the time zone, or a time such as 2026-12-21T14:30:00-05:00 (default: the first record).
-    #[arg(long, value_name = "TIME")]
+    #[arg(long, value_name = "TIME", value_parser = crate::period::parse_time_or_age)]
     from: Option<String>,
     /// End date (inclusive) or time (default: now).
-    #[arg(long, value_name = "TIME")]
+    #[arg(long, value_name = "TIME", value_parser = crate::period::parse_time_or_age)]
     until: Option<String>,
     /// The consumer's time zone, such as America/Chicago (default: the company's, or else UTC).
     #[arg(long, value_name = "ZONE")]

@@ -21,11 +21,12 @@ const MAX_HISTORY_RECORDS: usize = 100_000;
 /// The flags that select a time range.
 #[derive(clap::Args)]
 struct TimeRangeArgs {
-    /// Start date (UTC) or time, such as 2026-12-21 or 2026-12-21T14:30:00-05:00. A shorter range is faster to search.
-    #[arg(long, value_name = "TIME")]
+    /// Start date (UTC) or time, such as 2026-12-21 or 2026-12-21T14:30:00-05:00, or how long ago, such as 7d. A shorter
+    /// range is faster to search.
+    #[arg(long, value_name = "TIME", value_parser = crate::period::parse_time_or_age)]
     from: Option<String>,
     /// End date (inclusive) or time.
-    #[arg(long, value_name = "TIME")]
+    #[arg(long, value_name = "TIME", value_parser = crate::period::parse_time_or_age)]
     until: Option<String>,
 }
 

@@ -67,8 +67,7 @@ pub fn wait_for_router(routers: &[String], has_ca: bool, timeout: Duration) -> R
     let Some(errors) = errors.into_iter().collect::<Option<Vec<ProbeError>>>() else { return Ok(()) };
     let failures: Vec<String> =
         routers.iter().zip(&errors).map(|(router, error)| format!("{router}: {error}")).collect();
-    let advice =
-        "\nStart one (`dnc dev` runs a local cluster), or set its address with --router, DNC_ROUTER or `dnc context`.";
+    let advice = "\nStart it (`dnc server`, or `dnc dev` for a test), or set its address with --router, DNC_ROUTER or `dnc context`.";
     bail!("no router at {}{}", failures.join("; or at "), if errors.iter().any(is_unreachable) { advice } else { "" })
 }
 

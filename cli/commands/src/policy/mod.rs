@@ -74,6 +74,7 @@ enum Command {
     /// Show the modes, the defaults, and the rules and closures that were added.
     Show(ClientArgs),
     /// Show all rules with their citations, including the built-in ones.
+    #[command(alias = "list")]
     Rules {
         /// Show only what applies in this state or province, such as TX.
         #[arg(long, value_name = "STATE")]

@@ -193,9 +193,6 @@ async fn scrub(
         None => record_scrub(&receipt).await,
     };
     crate::upload::print_notes(&record.diagnostics);
-    if !record.import_id.is_empty() {
-        crate::output::note(format_args!("to see this receipt again: dnc imports show {}", receipt.scrub_id));
-    }
     Ok(ScrubOutcome { receipt, is_unchecked })
 }
 

@@ -7,7 +7,7 @@ use dnc_proto::v1::{SearchSuppressionsRequest, Suppression};
 
 use crate::args::ClientArgs;
 use crate::pages::PagingArgs;
-use crate::{connect, output};
+use crate::{connect, output, period};
 
 #[derive(clap::Args)]
 pub struct SuppressSearchArgs {
@@ -23,10 +23,10 @@ pub struct SuppressSearchArgs {
     /// Only opt-outs recorded by this person or system.
     #[arg(long = "by", alias = "added-by", value_name = "NAME", default_value = "")]
     added_by: String,
-    /// Only opt-outs added (with --removed: removed) at or after this time, such as 2026-11-01T00:00:00Z.
+    /// Only opt-outs added (with --removed: removed) since this date (UTC) or time, or since a duration ago, such as 7d.
     #[arg(long, value_name = "TIME", default_value = "")]
     from: String,
-    /// Only opt-outs added (with --removed: removed) at or before this time.
+    /// Only opt-outs added (with --removed: removed) through this date or time.
     #[arg(long, value_name = "TIME", default_value = "")]
     until: String,
     /// Only opt-outs last verified before this time.
@@ -72,9 +72,9 @@ impl SuppressSearchArgs {
             prefix: self.prefix,
             reason: self.reason,
             added_by: self.added_by,
-            from: self.from,
-            until: self.until,
-            not_verified_since: self.not_verified_since,
+            from: period::start_time(self.from),
+            until: period::end_time(self.until),
+            not_verified_since: period::start_time(self.not_verified_since),
             removed: self.removed,
             newest_first: self.newest_first,
             registry: self.registry,
@@ -90,11 +90,14 @@ async fn search(request: SearchSuppressionsRequest, paging: PagingArgs, client_a
         let page = client.search_suppressions(SearchSuppressionsRequest { limit, cursor, ..request.clone() }).await?;
         Ok((page.suppressions, page.cursor))
     };
-    paging.print(client_args.output, "suppressions", fetch_page, print_table).await?;
+    // The entries of one number keep their IDs, which a removal may need.
+    let optional: &[&str] =
+        if request.number.is_empty() { &["VERIFIED", "ENTRY", "REGISTRY", "REQUESTED"] } else { &[] };
+    paging.print(client_args.output, "suppressions", fetch_page, |entries| print_table(entries, optional)).await?;
     Ok(ExitCode::SUCCESS)
 }
 
-fn print_table(entries: &[Suppression]) -> Result<()> {
+fn print_table(entries: &[Suppression], optional: &[&str]) -> Result<()> {
     let has_removed = entries.iter().any(|entry| entry.removal.is_some());
     let mut header = vec!["NUMBER", "REGISTRY", "SCOPE", "ADDED", "BY", "EXPIRES", "VERIFIED", "ENTRY"];
     let has_requested_at = entries.iter().any(|entry| !entry.requested_at.is_empty());
@@ -120,5 +123,5 @@ fn print_table(entries: &[Suppression]) -> Result<()> {
         }
         row
     };
-    output::table(&header, entries.iter().map(row))
+    output::Table::new(&header, entries.iter().map(row)).optional(optional).print()
 }

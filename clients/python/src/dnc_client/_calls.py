@@ -147,8 +147,8 @@ def _write(path: str, body: Mapping[str, object], key: str, timeouts: Timeouts, 
 
 
 def record_consent(consent: Consent, timeouts: Timeouts) -> Call[Exemption]:
-    if consent.get("basis") not in ("consent", "express_consent"):
-        raise ValueError("basis must be consent (written) or express_consent")
+    if consent.get("basis") not in ("consent", "express_consent") or "ground" in consent:
+        raise ValueError("give basis, as consent (written) or express_consent, and no ground")
     # Routers before release 0.5 know only the name `ground`.
     body = {"ground" if name == "basis" else name: value for name, value in consent.items()}
     read = _json_reader(201, lambda document: isinstance(document.get("exemption_id"), str))

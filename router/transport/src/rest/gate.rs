@@ -86,12 +86,16 @@ pub async fn respond(ticket: &Ticket, phone: &str, params: CheckParams) -> Resul
             headers.insert(name, value);
         }
     };
+    // Waiting does not end a listing.
+    let can_wait = allowed || evaluation.verdict != Verdict::Listed;
     match policy.hours.as_ref().map(|hours| hours.message()) {
         Some(hours) if hours.allowed => add(const { HeaderName::from_static("dnc-until") }, &hours.until),
-        Some(hours) => add(const { HeaderName::from_static("dnc-next-allowed") }, &hours.next_allowed),
-        None => {}
+        Some(hours) if can_wait => add(const { HeaderName::from_static("dnc-next-allowed") }, &hours.next_allowed),
+        _ => {}
     }
-    if let Some(next_ms) = evaluation.attempts.as_ref().and_then(|attempts| attempts.next_allowed_ms) {
+    if let Some(next_ms) =
+        evaluation.attempts.as_ref().and_then(|attempts| attempts.next_allowed_ms).filter(|_| can_wait)
+    {
         add(const { HeaderName::from_static("dnc-next-allowed") }, &dnc_clock::format_rfc3339(next_ms));
     }
     add(const { HeaderName::from_static(WARNINGS_HEADER) }, &objections(evaluation, policy, false).join(","));
