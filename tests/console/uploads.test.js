@@ -45,11 +45,11 @@ test(
 
     await drop(tab, 'next.csv', file);
     await press(tab, 'Use the layout “won-deals”');
-    await sees(tab.locator('.plain'), '0 would apply. Already on record: 1.');
+    await sees(tab.locator('.plain'), 'This changes nothing. Already on record: 1.');
     await tab.getByLabel('Lost', { exact: true }).check();
     await sees(tab, 'This adds 1 exemption. Already on record: 1.');
     await choose(tab, 'Saved layout', 'won-deals');
-    await sees(tab, '0 would apply.');
+    await sees(tab, 'This changes nothing.');
     await press(tab, 'Delete this layout');
     await answer(tab, 'Delete');
     await sees(tab, 'Date of the purchase, inquiry or consent');
@@ -95,7 +95,7 @@ test(
 
     await openImport(tab, 'Exemptions and consent');
     await drop(tab, 'customers.csv', file);
-    await sees(tab.locator('.note.warn'), '0 would apply.');
+    await sees(tab.locator('.note.warn'), 'This changes nothing.');
     await press(tab, 'Import');
     await sees(tab.locator('.note.warn'), 'Imported 0 exemptions.');
 

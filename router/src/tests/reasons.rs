@@ -153,7 +153,7 @@ fn long_error_is_truncated_in_the_middle_to_fit_grpc_trailers() {
 
 #[tokio::test(start_paused = true)]
 async fn the_consent_role_waits_until_no_older_release_must_read_it() {
-    let fake = FakeCluster::default();
+    let fake = FakeCluster::bootstrapped();
     fake.change(dnc_core::catalog::Change::RaiseLevel { to: dnc_core::base::release::LEVEL_6 });
     let request = Request::post("/api/v1/dnc/keys").header("content-type", "application/json");
     let request = request.body(json!({"name": "agent", "role": "consent"}).to_string().into()).unwrap();

@@ -173,6 +173,13 @@ fn assign_stored_fields(proposal: &mut Proposal) {
     for (index, field) in Vec::from_iter(proposal.open_columns().into_iter().filter_map(stored)) {
         proposal.set(index, field);
     }
+    let is_brand = |sample: &ColumnSample| FileKind::Calls.field_named(&sample.name) == Some(Field::Brand);
+    proposal.warn(&proposal.guessed(|_, sample| !proposal.layout.has(Field::Scope) && is_brand(sample)), |columns| {
+        let column = &columns[0];
+        // Reference: A column names brands, but the opt-outs apply to all; to limit them, import each brand separately.
+        reason!("opt_outs_for_all_brands", column)
+            .info(format!("these opt-outs apply to all brands, whatever column {column:?} says"))
+    });
     if !proposal.layout.has(RequestedAt) && !proposal.layout.has(OptOutDate) {
         let is_unflagged = proposal.layout.select(Field::is_flag).is_empty() && proposal.layout.filters.is_empty();
         proposal.warn(&proposal.guessed(|_, sample| is_unflagged && is_customer_data(sample)), customer_file);

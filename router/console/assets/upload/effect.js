@@ -47,7 +47,9 @@ function consequences(
 ) {
   const change = kind === 'removals' ? `removes ${some(removed, 'opt-out')}` : `adds ${some(applied, NOUNS[kind])}`;
   return joined(
-    applied || ended ? `This ${change}${ended ? ` and ends ${some(ended, 'exemption')}` : ''}.` : '0 would apply.',
+    applied || ended
+      ? `This ${change}${ended ? ` and ends ${some(ended, 'exemption')}` : ''}.`
+      : 'This changes nothing.',
     unchanged && `${kind === 'removals' ? 'Without an opt-out' : 'Already on record'}: ${count(unchanged)}.`,
     superseded && `${count(superseded)} would not apply ${SUPERSEDED}`,
     rejected && `${count(rejected)} would be rejected.`,
@@ -99,9 +101,11 @@ export function doubt(kind, { effect, valid }) {
 /** @param {FileKind} kind @param {Api.UploadResult} result @param {unknown} next */
 export function achieved(kind, { applied, repeated, rejected, superseded, removed, exemptions_ended: ended }, next) {
   const isRemoval = kind === 'removals';
+  const known = (kind === 'opt_outs' && repeated) || 0;
   const content = [
-    html`<b>${isRemoval ? `Removed ${some(removed, 'opt-out')}` : `Imported ${some(applied, NOUNS[kind])}`}.</b> `,
+    html`<b>${isRemoval ? `Removed ${some(removed, 'opt-out')}` : `Imported ${some(applied - known, NOUNS[kind])}`}.</b> `,
     joined(
+      known && `Already on record: ${count(known)}.`,
       ended && `This ended ${some(ended, 'exemption')}.`,
       !isRemoval && removed && `Withdrew ${some(removed, 'exemption')}.`,
       rejected &&

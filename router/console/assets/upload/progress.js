@@ -32,6 +32,7 @@ export function progress({ files, upload: { sent, work, pass = 1 } }, task) {
   if (sent < 1) return bar('Uploading', sent, `${bytes(Math.round(size * sent))} of ${bytes(size)}`);
   if (!work) return waiting(task);
   if (work.phase === 'checking' && work.done >= work.total) return waiting('Preparing the results');
+  if (work.done >= work.total) return waiting(task);
   const reading = pass > 1 ? `${task} (pass ${pass})` : task;
   return share(work.phase === 'reading' ? reading : (PHASES[work.phase] ?? task), work.done, work.total);
 }

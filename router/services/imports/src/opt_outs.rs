@@ -118,6 +118,8 @@ pub(super) fn scan(
     let mut notes = Vec::from_iter(tables.iter().flat_map(ReadAs::diagnostics).chain(about_dates));
     if let Some(fields) = fields {
         notes.retain(|note| note.code != "date_column_unused" || fields.defaults.requested_at.is_empty());
+        let is_limited = !["", "tenant"].contains(&fields.defaults.scope.as_str());
+        notes.retain(|note| note.code != "opt_outs_for_all_brands" || !is_limited);
         notes.extend(fields.finish_scan(&tables[0].layout)?);
     }
     let (count, (lines, causes)) = (tally.rejected, tally.describe_invalid());

@@ -134,3 +134,17 @@ async fn opt_out_through_any_api_permanently_revokes_exemptions_for_all_brands()
     }
     cluster.stop().await
 }
+
+#[tokio::test]
+async fn a_brand_column_does_not_limit_opt_outs_and_the_import_says_so() -> Result<()> {
+    let cli = dnc_tests::dev_cli::DevCli::start().await?;
+    cli.write("all.csv", "Phone,Brand\n3125559001,Harbor\n")?;
+    cli.expect_output("suppress bulk-add all.csv --reason crm", "apply to all brands")?;
+    cli.write("each.csv", "Phone,Brand\n3125559002,Harbor\n3125559003,Ridge\n")?;
+    let output = cli.run("suppress bulk-add each.csv --reason crm --where Brand=Harbor --brand Harbor")?;
+    ensure!(!output.contains("all brands"), "{output}");
+    cli.check("3125559001 --brand Ridge", "listed")?;
+    cli.check("3125559002 --brand Harbor", "listed")?;
+    cli.check("3125559002 --brand Ridge", "clear")?;
+    cli.dev.stop().await
+}

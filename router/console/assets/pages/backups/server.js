@@ -52,7 +52,9 @@ export function serverStorage(page, refresh) {
     change.ask(question(), async (fields) => {
       const json = { ...fields, abandon_current: Boolean(fields.abandon_current) };
       const { moving } = await call('PUT /api/v1/cluster/server/location', { json, seconds: 120 });
-      return moving ? 'After the restart, download the new recovery file.' : 'The location stays the same.';
+      return moving
+        ? 'The backups are moving. The new location needs a new recovery file.'
+        : 'The location stays the same.';
     });
   const cancel = (/** @type {string} */ location) =>
     change.run(() =>

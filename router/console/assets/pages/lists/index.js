@@ -75,12 +75,14 @@ export default function lists(page) {
     const life = new AbortController();
     const part = new Page(AbortSignal.any([page.signal, life.signal]), page.draw);
     const changed = () => [all.refresh(), findings.refresh(), history?.refresh()];
-    const history = may('cluster-wide') ? versions(part, list, changed) : undefined;
+    const upload = load(part, list, changed);
+    // The last upload's outcome may describe a version that is now active or discarded.
+    const history = may('cluster-wide') ? versions(part, list, () => [upload.clear(), changed()]) : undefined;
     selected = {
       registry: list.registry,
       stop: () => life.abort(),
       ftc: mayLoad && list.type === 'federal' ? ftcConnection(part, list.registry, changed) : () => '',
-      upload: load(part, list, changed),
+      upload: upload.view,
       history: () => history?.view(),
     };
     // What was typed for another list must not apply to this one.

@@ -63,7 +63,7 @@ const incomplete = (type, message = '') =>
 const isRejectedAsTruncated = (error) => is({ code: error?.problem.reason }, 'file_truncated');
 
 /** A note without a code is from an older router, and could be that warning. @param {Diagnostic} it */
-const mayBeIncomplete = (it) => is(it, 'list_may_be_incomplete', 'unspecified');
+const mayBeIncomplete = (it) => is(it, 'list_may_be_incomplete', 'list_has_personal_data', 'unspecified');
 
 /** @param {Load} load @param {Query} more @param {RequestOptions} options */
 function send({ files, query }, more, options = {}) {
@@ -320,7 +320,7 @@ export default function load(page, list, changed) {
     list.type === 'federal'
       ? 'One or many FTC files. You get a preview first.'
       : 'Text, CSV, Excel or zip. You get a preview first.';
-  return () => [
+  const view = () => [
     html`<div @input=${() => preview.clear()}>${form(
       showPreview,
       dropZone(accepts, reader.files, take),
@@ -336,4 +336,5 @@ export default function load(page, list, changed) {
       ? html`<div role="status">${progress(sending, 'Loading the list')}</div>`
       : outcome(loading, (it) => it),
   ];
+  return { view, clear: () => loading.busy || loading.clear() };
 }

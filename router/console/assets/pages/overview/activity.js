@@ -4,7 +4,7 @@ import { svg } from '/console/vendor/lit-html.js';
 
 import { plot, scaleTop } from '../../bars.js';
 import { count, formatted } from '../../format.js';
-import { cardWith, folded, html, shown, table } from '../../ui.js';
+import { cardWith, folded, hint, html, shown, table } from '../../ui.js';
 
 /** @typedef {{ label: string, checks: number, blocked: number, optOuts: number }} Bucket */
 
@@ -61,6 +61,7 @@ export default function activity(page, task) {
       folded(
         'Show as a table',
         table('Activity', all, { [isToday ? 'Hour' : 'Day']: (it) => it.label, ...Object.fromEntries(cells) }),
+        hint('Numbers checked include the daily checks of the lead lists in use.'),
       ),
     ];
   }

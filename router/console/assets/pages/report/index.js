@@ -31,12 +31,16 @@ function lastMonth(zone) {
 
 const asking = (/** @type {Query} */ query) => ({ query: { ...query, audit_time_s: 600 }, seconds: 630 });
 
-/** @param {Api.ComplianceReport} report @param {Api.AuditReport} [audit] */
+/**
+ * The counters are by UTC day, so they are only a fallback for the audit log.
+ * @param {Api.ComplianceReport} report
+ * @param {Api.AuditReport} [audit]
+ */
 const figures = (report, audit) =>
   tiles({
-    Checks: count(report.total_checks),
-    'On a DNC list': count(report.violations_found),
-    'Not verified': count(report.unknown),
+    Checks: count(audit?.checks ? audit.checks : report.total_checks),
+    'On a DNC list': count(audit?.checks ? audit.listed : report.violations_found),
+    'Not verified': count(audit?.checks ? audit.unknown : report.unknown),
     'Calls reported': count(audit?.calls),
     Violations: count(audit?.violations),
     'Broke a policy that warns': count(audit && (audit.policy_breaches ?? 0)),

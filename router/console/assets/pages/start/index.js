@@ -29,7 +29,7 @@ function contents(page, states, changed) {
     federal: () => [
       html`<p>You may not make sales calls to numbers on the National Do Not Call (DNC) Registry. Until it is loaded, every number is blocked.</p>`,
       ftc
-        ? [ftc(), html`<p>Or download the files yourself:</p>`, ftcSteps(), federal()]
+        ? [ftc(), html`<p>Or download the files yourself:</p>`, ftcSteps(), federal.view()]
         : note('', 'Lists are shared by all tenants. Ask the person who runs dnc to load your area codes.'),
     ],
     states: states.view,

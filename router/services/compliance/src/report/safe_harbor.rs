@@ -240,7 +240,7 @@ fn states(
             "Records of the scrubbing process maintained (iv)",
             gaps > 0 || (facts.checks_on_utc_days < counted_checks && uncovered.is_none()),
             &[Some(format!(
-                "Checks of this period in the audit log: {}. Checks counted by the system: {counted_checks}. Known gaps in the log: {gaps}.",
+                "Checks of this period in the audit log: {}. Checks counted by the system on those dates in UTC: {counted_checks}. Known gaps in the log: {gaps}.",
                 report.checks
             ))],
             &[&[

@@ -248,6 +248,9 @@ impl Imports {
         let (lists, add) = (read::read(files, read_options, progress).await?, request.add || request.remove);
         line_type::check_files(registry.kind, &lists)?;
         let mut notes = Vec::new();
+        if registry.kind == RegistryKind::Federal {
+            notes.extend(super::personal_data::check(&lists, request.force)?);
+        }
         let mut scope = ImportScope::resolve(registry.kind, &request.declaration, &lists, &mut notes)?;
         let before = registry.active_version().map(|(_, content)| &content.coverage);
         if may_be_old(request, registry.kind, &lists) {

@@ -28,6 +28,7 @@ mod load;
 mod lost;
 mod messages;
 pub mod options;
+mod personal_data;
 mod plan;
 mod progress;
 mod prune;

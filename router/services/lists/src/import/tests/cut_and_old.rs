@@ -210,3 +210,20 @@ async fn large_list_with_a_few_typed_numbers_keeps_its_date_after_two_weeks() {
         assert_eq!(loaded_date(&fake, covering(&[201], 1), &text(added)).await, days_ago(expected_age));
     }
 }
+
+#[tokio::test]
+async fn a_lead_file_becomes_a_federal_list_only_by_force() {
+    let fake = FakeCluster::at_latest_level();
+    let table = |column: &str| {
+        let rows = list(201, 200..1_000, 1).replace('\n', ",x\n");
+        format!("Phone,{column}\n{rows}")
+    };
+    for column in ["First Name", "Name", "E-mail Address"] {
+        let error = load(&fake, covering(&[201], 0), &table(column)).await.expect_err(column);
+        assert!(matches!(&error, Error::Incompatible(it) if it.code == "list_has_personal_data"), "{error}");
+    }
+    load(&fake, covering(&[201], 0), &table("Date Added")).await.expect("a reseller's copy");
+    let forced = v1::ImportHeader { force: true, ..covering(&[201], 0) };
+    let result = load(&fake, forced, &table("Name")).await.expect("forced");
+    assert!(result.diagnostics.iter().any(|note| note.code == "list_has_personal_data"));
+}
