@@ -187,6 +187,9 @@ def filter_failure(ctx, failure, case, response):
     if isinstance(failure, UseAfterFree) and case.method == "GET" and "/registries/{id}" in case.operation.path:
         # DELETE retires a registry. It stays readable, because past results refer to it.
         return False
+    if isinstance(failure, UseAfterFree) and case.operation.path.endswith("/users/{name}"):
+        # DELETE disables a user, who stays in the list.
+        return False
     return not (response.status_code == 503 and case.operation.path.endswith("/lookup"))
 
 
@@ -253,6 +256,9 @@ def exemption(fields):
 def registry(fields):
     """What fetching needs means nothing without a place to fetch from, and not every type of list is added to."""
     fields = without(fields, "sync_adds", "jurisdiction")
+    if fields.get("max_age_days") and fields.get("type") not in ("federal", "state", "partner", "litigation", "internal"):
+        # A line type list may be 15 days old at most.
+        fields = {**fields, "max_age_days": min(fields["max_age_days"], 15)}
     if fields.get("grace_days"):
         # Only a state's list has them.
         fields = {**fields, "grace_days": min(fields["grace_days"], 90) if fields.get("type") == "state" else 0}
@@ -295,7 +301,25 @@ def plan(fields):
     return fields if fields.get("lost") else without(fields, "replacement")
 
 
+# Texts that the schema describes only in words.
+REAL_TEXTS = {"file_modified_at": "2020-03-04T00:00:00Z", "time_zone": "America/Chicago"}
+
+
+def with_real_texts(fields):
+    return {name: REAL_TEXTS[name] if name in REAL_TEXTS and value else value for name, value in fields.items()}
+
+
 def body(path, fields):
+    fields = with_real_texts(fields)
+    # Only a signed-in user may omit the name.
+    if path.endswith("/reports/reviews"):
+        return {**fields, "reviewed_by": "api-test"}
+    if path.endswith("/policy-document"):
+        return {**fields, "content": "cG9saWN5", "stored_by": "api-test"}
+    if path.endswith("/second-factor-secret"):
+        return {"name": "api-test"}
+    if path.endswith("/ftc") and "password" in fields:
+        fields = {**fields, "password": "secret"}
     if path.endswith("/cluster/plan"):
         return plan(fields)
     if path.endswith("/registries/{id}") and (fields.get("reading") or {}).get("default_country"):
@@ -363,6 +387,11 @@ def ordered(fields, first, last):
 
 
 def query(path, fields):
+    fields = with_real_texts(fields)
+    if fields.get("opted_in_at"):
+        fields = {**fields, "opted_in_at": "2020-03-04"}
+    if path.endswith("/usage"):
+        fields = {name: str(date.today()) if name.endswith("_date") else value for name, value in fields.items()}
     if path.endswith("/suppression"):
         chosen = [name for name in SEARCHED if fields.get(name)][:1]
         timed = not chosen or chosen[0] in TIMED
@@ -414,6 +443,8 @@ def map_case(ctx, case):
         if path.endswith("/ftc") and case.method == "PUT":
             # Only a federal registry has an FTC account.
             case.path_parameters = {**case.path_parameters, "id": "federal"}
+        if path.endswith("/close") and case.path_parameters["name"] == "default":
+            case.path_parameters = {"name": "other"}
         asked = query(path, asked) if isinstance(asked, dict) else asked
         sent = body(path, sent) if isinstance(sent, dict) else sent
     else:

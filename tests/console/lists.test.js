@@ -205,7 +205,7 @@ test(
     assert.equal(await cluster.verdict('2015550112'), 'LISTED');
     await press(tab, 'Roll back');
     await answer(tab, 'Roll back');
-    await sees(tab, /of the dropped list is now active. Numbers no longer listed by dropped: 1/);
+    await sees(tab, /of the dropped list is now active. Numbers no longer on the dropped list: 1/);
     assert.equal(await cluster.verdict('2015550112'), 'CLEAR');
   },
 );

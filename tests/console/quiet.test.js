@@ -193,5 +193,20 @@ test('ordinary files draw neither amber nor red, and the wrong file does', async
     await press(tab, 'Import');
     await sees(tab.getByRole('dialog'), 'Continue only if they all asked not to be called');
     await answer(tab, 'Cancel');
+
+    // No earlier list of this area code could show that a dialer's export is the wrong file.
+    await open(tab, '#/lists');
+    await press(tab, 'National DNC list');
+    const leads = Array.from({ length: 12_000 }, (_, at) => [
+      `312${99 - (at % 80)}5${1000 + Math.floor(at / 80)}`,
+      'NEW',
+    ]);
+    await drop(tab, `dialer ${day()}.csv`, csv(['phone_number', 'status'], leads));
+    await tab.getByLabel('Area codes covered').fill('312');
+    await press(tab, 'Preview');
+    await sees(tab.locator('.note.warn'), 'does not have the name and format of an FTC download');
+    await press(tab, 'Load this list');
+    await tab.getByLabel('This is the complete list from the FTC').waitFor();
+    await answer(tab, 'Cancel');
   });
 });

@@ -65,6 +65,8 @@ def test_the_command_line_connects_as_the_server_says_and_records_the_name_of_it
     for name in "old", "twice", "twice":
         processes.run("key", "add", name, "--role=reader")
     assert "(old) is revoked" in processes.run("key", "remove", "old").stdout
+    assert "nothing was changed" in processes.run("key", "rotate", "twice", "--out=crm.key", code=2).stderr
+    assert "within 1m" in processes.run("key", "rotate", "twice", "--overlap=0s").stderr
     assert "several keys" in processes.run("key", "remove", "twice", code=2).stderr
 
     # The server's own CA stands in for the system's.

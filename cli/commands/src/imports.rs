@@ -121,7 +121,8 @@ fn print_table(records: &[ImportRecord]) -> Result<()> {
         let by = if author.is_empty() { key } else { author };
         [import_id, started_at, kind, state, by, file_name, &counts(record)].map(String::from)
     };
-    output::table(&["ID", "STARTED", "KIND", "STATE", "BY", "FILE", "COUNTS"], records.iter().map(row))
+    let header = ["ID", "STARTED", "KIND", "STATE", "BY", "FILE", "COUNTS"];
+    output::Table::new(&header, records.iter().map(row)).optional(&["BY", "COUNTS", "KIND"]).print()
 }
 
 async fn show(args: ImportsShowArgs) -> Result<()> {

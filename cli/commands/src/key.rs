@@ -148,6 +148,7 @@ pub fn run(args: KeyArgs) -> crate::CommandFuture {
 }
 
 async fn create(args: CreateArgs) -> Result<()> {
+    args.destination.check()?;
     let request = CreateKeyRequest {
         name: args.name,
         role: args.role.to_possible_value().expect("clap skips no role").get_name().into(),
@@ -161,45 +162,67 @@ async fn create(args: CreateArgs) -> Result<()> {
 }
 
 async fn rotate(args: RotateArgs) -> Result<()> {
-    let request = RotateKeyRequest {
-        id: resolve_id(&args.id, &args.client_args).await?,
-        overlap: args.overlap,
-        expires_in: args.expires_in,
-        keep_expiry: args.keep_expiry,
-    };
+    args.destination.check()?;
+    let id = resolve_id(&args.id, Namesakes::Newest, &args.client_args).await?;
+    // The router would take 0 for its default.
+    let overlap = args.overlap.max(MIN_OVERLAP_SECONDS);
+    let request =
+        RotateKeyRequest { id: id.clone(), overlap, expires_in: args.expires_in, keep_expiry: args.keep_expiry };
     let send = async |client: &Client| client.rotate_key(request).await;
     let created = call(&args.client_args, "failed to rotate the key", send).await?;
+    let overlap = SignedDuration::from_secs(overlap.try_into()?);
+    output::note(format_args!("the old key, {id}, stops working within {overlap:#}"));
     crate::advice::notes(&created.diagnostics, &created.notes).iter().for_each(output::note);
     emit_key(&created, &args.destination, &args.client_args)
 }
 
-const HEADER: [&str; 8] = ["ID", "NAME", "TENANT", "ROLE", "STATE", "EXPIRES", "NUMBERS/S", "CREATED BY"];
-
-async fn show(id: &str, client_args: &ClientArgs) -> Result<()> {
-    let list = call(client_args, "failed to list the keys", Client::list_keys).await?;
-    let key = find(&list.keys, id)?;
-    client_args.output.print(key, |key| output::table(&HEADER, [row(key)]))
-}
-
-/// Finds a key by its ID or name. Several keys can have one name, as after a rotation.
-fn find<'a>(keys: &'a [ApiKey], id_or_name: &str) -> Result<&'a ApiKey> {
-    let named = Vec::from_iter(keys.iter().filter(|key| key.name == id_or_name && key.revoked_at.is_none()));
-    match (keys.iter().find(|key| key.id == id_or_name), &named[..]) {
-        (Some(key), _) | (None, &[key]) => Ok(key),
-        (None, []) => bail!("there is no key with this ID or name; see `dnc key list`"),
-        (None, _) => {
-            let ids = Vec::from_iter(named.iter().map(|key| key.id.as_str()));
-            bail!("several keys have this name, so give one's ID: {}", ids.join(", "))
+impl KeyOutputArgs {
+    /// Fails before a key is created whose secret could not be saved.
+    fn check(&self) -> Result<()> {
+        match &self.out {
+            Some(file) if file.symlink_metadata().is_ok_and(|found| found.is_file()) => {
+                bail!("{} already exists, so nothing was changed; choose a new file for --out", file.display())
+            }
+            _ => Ok(()),
         }
     }
 }
 
-async fn resolve_id(id_or_name: &str, client_args: &ClientArgs) -> Result<String> {
+/// What a name means if several live keys have it, as after a rotation.
+#[derive(Clone, Copy, PartialEq)]
+enum Namesakes {
+    Newest,
+    Ambiguous,
+}
+
+const MIN_OVERLAP_SECONDS: u64 = 60;
+const HEADER: [&str; 8] = ["ID", "NAME", "TENANT", "ROLE", "STATE", "EXPIRES", "NUMBERS/S", "CREATED BY"];
+
+async fn show(id: &str, client_args: &ClientArgs) -> Result<()> {
+    let list = call(client_args, "failed to list the keys", Client::list_keys).await?;
+    let key = find(&list.keys, id, Namesakes::Newest)?;
+    client_args.output.print(key, |key| output::table(&HEADER, [row(key)]))
+}
+
+fn find<'a>(keys: &'a [ApiKey], id_or_name: &str, namesakes: Namesakes) -> Result<&'a ApiKey> {
+    if let Some(key) = keys.iter().find(|key| key.id == id_or_name) {
+        return Ok(key);
+    }
+    let mut named = Vec::from_iter(keys.iter().filter(|key| key.name == id_or_name && key.state == "live"));
+    named.sort_by_key(|key| key.created_at.map(|time| (time.seconds, time.nanos)));
+    if named.len() > 1 && namesakes == Namesakes::Ambiguous {
+        let ids = Vec::from_iter(named.iter().map(|key| key.id.as_str()));
+        bail!("several keys have this name, so give one's ID; from the oldest to the newest: {}", ids.join(", "));
+    }
+    named.pop().context("there is no key with this ID, and no live key with this name; see `dnc key list`")
+}
+
+async fn resolve_id(id_or_name: &str, namesakes: Namesakes, client_args: &ClientArgs) -> Result<String> {
     if id_or_name.parse::<KeyId>().is_ok() {
         return Ok(id_or_name.into());
     }
     let list = call(client_args, "failed to list the keys", Client::list_keys).await?;
-    Ok(find(&list.keys, id_or_name)?.id.clone())
+    Ok(find(&list.keys, id_or_name, namesakes)?.id.clone())
 }
 
 async fn list(client_args: &ClientArgs) -> Result<()> {
@@ -208,7 +231,7 @@ async fn list(client_args: &ClientArgs) -> Result<()> {
         "failed to list the keys",
         Client::list_keys,
         |list| &list.keys,
-        |list| output::table(&HEADER, list.keys.iter().map(row)),
+        |list| output::Table::new(&HEADER, list.keys.iter().map(row)).optional(&["CREATED BY", "NUMBERS/S"]).print(),
     )
     .await
 }
@@ -231,7 +254,7 @@ fn row(key: &ApiKey) -> Vec<String> {
 }
 
 async fn revoke(id: &str, client_args: &ClientArgs) -> Result<()> {
-    let id = resolve_id(id, client_args).await?;
+    let id = resolve_id(id, Namesakes::Ambiguous, client_args).await?;
     let send = async |client: &Client| client.revoke_key(&id).await;
     call_and_print(client_args, "failed to revoke the key", send, |key| {
         output::line(format_args!("key {} ({}) is revoked: no router accepts it", key.id, key.name))

@@ -288,5 +288,8 @@ fn print_table(exemptions: &[Exemption]) -> Result<()> {
         ]
     };
     let header = ["NUMBER", "EXEMPTION", "BASIS", "SINCE", "EXPIRES", "BRAND", "SOURCE", "BY", "PROOF", "ENDED"];
-    output::table(&header, exemptions.iter().map(row))
+    // The exemptions of one number keep their IDs, which a removal may need.
+    let is_one_number = exemptions.iter().all(|exemption| exemption.phone_number == exemptions[0].phone_number);
+    let optional: &[&str] = if is_one_number { &[] } else { &["EXEMPTION", "PROOF", "BY", "SOURCE"] };
+    output::Table::new(&header, exemptions.iter().map(row)).optional(optional).print()
 }

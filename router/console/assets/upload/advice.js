@@ -38,7 +38,8 @@ export const GRID_ADVICE = {
     'To end them, import the whole file with “Withdraw this system’s exemptions that are not in the file”, under “More options”.',
   rows_differ: `If only some count, choose ${ONLY_ROWS} in the menu above it.`,
   rows_withheld: 'If that column does not matter, choose “Ignore this column” above it.',
-  opt_outs_for_all_brands: `To limit them, import each brand separately: choose ${ONLY_ROWS} above that column, and set “Only for this brand”.`,
+  opt_outs_for_all_brands:
+    'To limit them, write each cell as “brand NAME”, and choose “Applies to” in the menu above the column.',
   opt_outs_outrank_consent: 'If they have opted in again, remove them from your internal DNC list.',
   opt_ins_reversed:
     'If the file is a log of past requests, undo this import. Then repeat it with “Skip people who opted in again later”.',

@@ -50,14 +50,9 @@ export function importer(page, { kind, accepts, fields, send, next, hasOwnFormat
     return { ...result, name };
   });
 
-  /** The checkboxes, the date and the brand describe one file. */
-  function resetOptions() {
-    element.querySelectorAll('input').forEach((it) => (it.checked = false));
-    for (const name of ['date', 'brand']) {
-      const input = /** @type {HTMLInputElement | null} */ (element.elements.namedItem(name));
-      if (input) input.value = '';
-    }
-  }
+  /** The checkboxes and the date describe one file. */
+  const resetOptions = () =>
+    element.querySelectorAll('input').forEach((it) => (it.name === 'date' ? (it.value = '') : (it.checked = false)));
 
   /** @param {File[]} given @param {HTMLFormElement} form */
   function take(given, form) {

@@ -118,8 +118,15 @@ pub(super) fn scan(
     let mut notes = Vec::from_iter(tables.iter().flat_map(ReadAs::diagnostics).chain(about_dates));
     if let Some(fields) = fields {
         notes.retain(|note| note.code != "date_column_unused" || fields.defaults.requested_at.is_empty());
-        let is_limited = !["", "tenant"].contains(&fields.defaults.scope.as_str());
-        notes.retain(|note| note.code != "opt_outs_for_all_brands" || !is_limited);
+        if !["", "tenant"].contains(&fields.defaults.scope.as_str()) {
+            let has_brands = notes.extract_if(.., |note| note.code == "opt_outs_for_all_brands").count() > 0;
+            // Reference: The file has a column of brands, but all its opt-outs get one scope; select that brand's rows.
+            notes.extend((has_brands && tables[0].layout.filters.is_empty()).then(|| {
+                reason!("brand_column_overruled").warning(
+                    "the file has a column of brands, but all its opt-outs get one scope, so other brands could still call",
+                )
+            }));
+        }
         notes.extend(fields.finish_scan(&tables[0].layout)?);
     }
     let (count, (lines, causes)) = (tally.rejected, tally.describe_invalid());

@@ -39,6 +39,10 @@ impl Tenants {
         while let Some((tenant, outcome)) = outcomes.next().await {
             match outcome {
                 Ok(()) => result.applied += 1,
+                // The request itself is wrong.
+                Err(error @ Error::Invalid(_)) if result.applied == 0 && result.failures.len() + 1 == open.len() => {
+                    return Err(error);
+                }
                 Err(error) if result.failures.len() < MAX_NAMED_FAILURES => {
                     _ = result.failures.insert(tenant.name.clone(), error.to_string())
                 }

@@ -111,9 +111,9 @@ async fn old_lists_are_not_redated_and_manually_added_litigators_persist() -> Re
     cli.expect_output("import by-hand.txt --registry plaintiffs --remove", "1 of the numbers were not removed")?;
     cli.check(ANN, "clear")?;
     cli.check(BOB, "listed")?;
-    cli.expect_output("registry rollback plaintiffs", "no longer listed by plaintiffs: 0")?;
-    cli.expect_output("registry rollback plaintiffs", "no longer listed by plaintiffs: 1")?;
-    cli.expect_output("registry retire plaintiffs", "no longer listed by plaintiffs: 49")?;
+    cli.expect_output("registry rollback plaintiffs", "no longer on the plaintiffs list: 0")?;
+    cli.expect_output("registry rollback plaintiffs", "no longer on the plaintiffs list: 1")?;
+    cli.expect_output("registry retire plaintiffs", "no longer on the plaintiffs list: 49")?;
     cli.dev.stop().await
 }
 

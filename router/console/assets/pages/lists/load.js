@@ -41,6 +41,8 @@ const PLAUSIBLE_NUMBERS = 10_000;
 /** How long a national list may be used, by 16 CFR 310.4(b)(3)(iv). */
 const FEDERAL_DAYS = 31;
 
+const WRONG_FILE = 'If this is the wrong file, people on the National DNC Registry will show as safe to call.';
+
 const TAKES_ADDITIONS = ['litigation', 'partner', 'wireless'];
 
 /** Such a file lacks more than its last line. @param {Api.Import} found */
@@ -72,16 +74,23 @@ function send({ files, query }, more, options = {}) {
   return call('POST /api/v1/dnc/import', { body, query: { ...query, ...more }, seconds: 3600, ...options });
 }
 
-/** A first load has no earlier version that the router could compare it with. @param {Api.Import} found @param {string} type */
-function implausibility({ areas }, type) {
+/** The FTC's files have its own formats, and name their area codes. @param {Previewed} previewed */
+const isFromFtc = ({ load, found }) => !load.query.covers && found.files.every((it) => /^ftc|xml/.test(it.format));
+
+/** A first load has no earlier version that the router could compare it with. @param {Previewed} previewed @param {string} type */
+function implausibility(previewed, type) {
+  const { areas } = previewed.found;
   // The row without an area code is the total.
   const parts = areas.some((it) => it.area) ? areas.filter((it) => it.area) : areas;
-  const small = parts.filter((it) => type === 'federal' && !it.before && it.after < PLAUSIBLE_NUMBERS);
+  const first = parts.filter((it) => type === 'federal' && !it.before);
+  const small = first.filter((it) => it.after < PLAUSIBLE_NUMBERS);
+  if (first.length && !small.length && !isFromFtc(previewed))
+    return `This file does not have the name and format of an FTC download. ${WRONG_FILE}`;
   const counts = small.map(
     (it) => `${some(it.after, 'number')} for ${it.area ? `area code ${it.area}` : 'the whole country'}`,
   );
   return small.length
-    ? `This upload has only ${listed(counts)}. An FTC file usually has hundreds of thousands for each area code. If this is the wrong file, people on the National DNC Registry will show as safe to call.`
+    ? `This upload has only ${listed(counts)}. An FTC file usually has hundreds of thousands for each area code. ${WRONG_FILE}`
     : '';
 }
 
@@ -92,10 +101,11 @@ function remedy(objection, type) {
   return `Confirm that the file is complete and is for this list. If it was cut off, download it again and upload it without saving it in Excel.${add}`;
 }
 
-/** @param {Api.Import} found @param {string} type @param {unknown} actions */
-function findings(found, type, actions) {
+/** @param {Previewed} previewed @param {string} type @param {unknown} actions */
+function findings(previewed, type, actions) {
+  const { found } = previewed;
   const { rejects, rejects_left_out: leftOut, failed } = found;
-  const doubt = implausibility(found, type);
+  const doubt = implausibility(previewed, type);
   const areas = table('Changes by area code', found.areas, {
     'Area code': (it) => [it.area ?? 'Total', ' ', it.stopped ? badge('warn', 'exceeds the safety limit') : ''],
     'Numbers now': (it) => count(it.before),
@@ -238,9 +248,9 @@ export default function load(page, list, changed) {
     const skipped =
       found.failed && `${some(found.failed, 'invalid row')} will be skipped, and will not be on the list.`;
     const gaps = notesOf(found).filter(mayBeIncomplete).map(explained);
-    const doubt = [implausibility(found, list.type), ...gaps].filter(Boolean).join(' ');
+    const doubt = [implausibility({ load, found }, list.type), ...gaps].filter(Boolean).join(' ');
     const text = [doubt, skipped].filter(Boolean).join(' ');
-    const title = doubt ? 'This file may be incomplete' : 'Skip the invalid rows?';
+    const title = doubt ? 'Is this the right file, and complete?' : 'Skip the invalid rows?';
     const label = `This is the complete list${list.type === 'federal' ? ' from the FTC' : ''}`;
     const fields = doubt && field(label, 'sure', { type: 'checkbox', required: true });
     if (text && !(await confirmed({ title, text, fields, action: 'Load anyway' }))) return;
@@ -306,7 +316,7 @@ export default function load(page, list, changed) {
   const previewed = filePreview(
     page,
     reader,
-    (it) => findings(it.found, list.type, isTruncated(it.found) ? '' : actions(it)),
+    (it) => findings(it, list.type, isTruncated(it.found) ? '' : actions(it)),
     ownError,
   );
 

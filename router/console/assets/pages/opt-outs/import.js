@@ -1,7 +1,6 @@
 // Importing opt-outs from a file. The router reads the file.
 
 import { call } from '../../api.js';
-import { brandField } from '../../company.js';
 import { recordedName } from '../../session.js';
 import { card, field, link, nameField } from '../../ui.js';
 import { importer } from '../../upload/importer.js';
@@ -63,7 +62,6 @@ export function optOutImporter(page, changed) {
     const options = request({
       reason: fields.reason,
       added_by: recordedName(fields),
-      scope: fields.brand && `brand ${fields.brand}`,
       partial: true,
       request_id: id,
       keep_opt_ins: !!fields.keep_opt_ins,
@@ -80,7 +78,6 @@ export function optOutImporter(page, changed) {
   const fields = () => [
     field('Reason, for rows without one', 'reason', { value: 'Earlier opt-out', required: true }),
     nameField(),
-    brandField('Only for this brand', 'All brands'),
     field('Skip people who opted in again later', 'keep_opt_ins', { type: 'checkbox' }),
   ];
   const accepts = 'CSV, Excel or a plain list of numbers. You get a preview first.';

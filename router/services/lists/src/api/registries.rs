@@ -27,8 +27,11 @@ impl ListsApi {
         let before = to_proto(&self.registries.get(&request.registry).await?);
         let mut retired = to_proto(&self.registries.retire(&request.registry).await?);
         if before.state != retired.state && before.numbers > 0 {
-            let note = reason!("numbers_unlisted", registry = before.name, count = before.numbers)
-                .info(format!("numbers no longer listed by {}: {}", before.name, before.numbers));
+            let note = reason!("numbers_unlisted", registry = before.name, count = before.numbers).info(format!(
+                "numbers no longer on the {}: {}",
+                dnc_core::registry::list_title(&before.name),
+                before.numbers
+            ));
             retired.notes.insert(0, note.to_string());
             retired.diagnostics.insert(0, note);
         }

@@ -70,7 +70,7 @@ fn unlisted_notes(registry: &Registry, target: VersionId, content: &ContentSumma
     });
     // Reference: The change ended the listing of some numbers by this registry.
     [reason!("numbers_unlisted", registry = registry.name)
-        .info(format!("numbers no longer listed by {}: {count}", registry.name))]
+        .info(format!("numbers no longer on the {}: {count}", dnc_core::registry::list_title(&registry.name)))]
     .into_iter()
     .chain(lost_note)
     .collect()

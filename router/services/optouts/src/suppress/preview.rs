@@ -45,6 +45,7 @@ impl Suppressions {
 
     /// Counts the opt-outs that a request would remove.
     pub async fn preview_removals(&self, tenant: TenantId, request: BulkRemoval) -> Result<BulkEffect, Error> {
+        History::check_preview_ids("", &request.import_id)?;
         let parsed = self.parse_removal(tenant, &request).await?;
         RemovalReason::new(request.reason, request.removed_by)?;
         self.history().require_ready().await?;
