@@ -44,9 +44,11 @@ function column(reader, { layout, fields, roles }, at) {
   const label = fields.find((it) => it.field === field)?.label ?? field;
   const selectable = fields.filter((it) => it.selectable);
   const meanings = selectable.filter((it) => it.field !== 'ignore').map((it) => [it.field, capitalized(it.label)]);
+  // The role of an opt-out date names the API's field.
+  const role = field === 'opt_out_date' ? label : (roles?.[at] ?? label);
   const detected = selectable.some((it) => it.field === field)
     ? ''
-    : capitalized(isAddress ? 'where the lead lives' : (roles?.[at] ?? label));
+    : capitalized(isAddress ? 'where the lead lives' : role);
   const chosen = filter ? FILTERS[Number(filter.isNegated)][0] : field;
   const partner = layout.columns[(layout.columns[at].phone_column ?? 0) - 1];
 
