@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 
 import { answer, choose, downloaded, drop, fill, go, press, rowOf, sees } from './support/browser.js';
-import { day } from './support/cluster.js';
+import { day, until } from './support/cluster.js';
 import { suite } from './support/suite.js';
 
 const CUSTOMERS = Array.from({ length: 10 }, (_, at) => `201555011${at}`);
@@ -52,8 +52,8 @@ test(
     await sees(tab, 'This changes nothing.');
     await press(tab, 'Delete this layout');
     await answer(tab, 'Delete');
-    await sees(tab, 'Date of the purchase, inquiry or consent');
-    assert.deepEqual((await cluster.api('GET', '/dnc/layouts')).layouts, []);
+    await until('the layout is deleted', async () => !(await cluster.api('GET', '/dnc/layouts')).layouts.length);
+    await tab.getByRole('button', { name: 'Delete this layout' }).waitFor({ state: 'detached' });
   },
 );
 
