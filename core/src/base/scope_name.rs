@@ -109,6 +109,8 @@ pub fn exact_key(name: &str) -> Option<String> {
 fn clean_up(name: &str) -> String {
     let latin1: Option<Vec<u8>> = name.chars().map(|letter| u8::try_from(letter).ok()).collect();
     let decoded = latin1.and_then(|bytes| String::from_utf8(bytes).ok());
+    // A real `É` or `ß` before a no-break space or a sign such as `®` is also valid UTF-8, for a phonetic or N'Ko letter.
+    let decoded = decoded.filter(|text| !text.contains(|c| matches!(c, '\u{260}'..='\u{27f}' | '\u{7e0}'..='\u{7ff}')));
     decoded.as_deref().unwrap_or(name).replace(['\u{2122}', '\u{2120}'], "").replace("&amp;", "&")
 }
 
@@ -190,6 +192,14 @@ mod tests {
         for name in ["--A--campaign_name--B--", "#DIV/0!", "#NAME?", "\\N", "All Brands"] {
             assert_eq!(key(name), None, "{name}");
         }
+    }
+
+    #[test]
+    fn latin_1_text_is_not_taken_for_misread_utf_8() {
+        assert_eq!(
+            [key("CAFÉ®"), key("CAFÉ\u{a0}ROUGE"), key("Groß®")],
+            [key("Café"), key("Cafe Rouge"), key("Gross")]
+        );
     }
 
     #[test]

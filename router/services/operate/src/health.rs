@@ -366,7 +366,7 @@ mod tests {
         catalog.restored = Some(restored(true));
         let (healthy, _, problems) = diagnose(&catalog, &FakeReports::healthy(&catalog));
         assert!(!healthy);
-        assert_problem(&problems, Severity::Down, "00000005, and opt-outs since", "dnc backup confirm");
+        assert_problem(&problems, Severity::Down, "from a backup, and opt-outs since", "dnc backup confirm");
         catalog.restored = Some(restored(false));
         assert!(diagnose(&catalog, &FakeReports::healthy(&catalog)).0);
     }
