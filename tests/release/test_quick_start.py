@@ -53,7 +53,8 @@ def test_the_quick_start_prints_what_its_page_shows(repository, system):
     script = f"set -e; exec 2>&1; cd {HOME}/dnc\n" + "".join(f"echo '{SEPARATOR}'\n{command}" for command, _ in steps)
     (system / "steps.sh").write_text(script)
     environment = f"HOME={HOME} PATH=/usr/bin PIP_NO_INDEX=1 PIP_FIND_LINKS=/pypi PIP_DISABLE_PIP_VERSION_CHECK=1"
-    start = f'ip link set lo up && mount -t proc proc "$0/proc" && exec chroot --userspec=developer:developer "$0" env -i {environment} bash /steps.sh'
+    start = 'ip link set lo up && mount -t proc proc "$0/proc" && exec chroot --userspec=developer:developer "$0"'
+    start += f" env -i {environment} bash /steps.sh"
     # The server ends with the first process of these namespaces.
     command = "unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "sh", "-c", start, system
     result = subprocess.run(command, stdout=subprocess.PIPE, text=True, timeout=300, env={"PATH": os.environ["PATH"]})
