@@ -9,6 +9,7 @@ import tarfile
 
 import helm_python
 import pytest
+import yaml
 
 DEBIAN_NAMES = {"x86_64": "amd64", "aarch64": "arm64"}
 GLIBC_LIBRARIES = r"lib(c|m|dl|pthread|rt|util)\.so\.\d+|ld-linux-[\w-]+\.so\.\d"
@@ -63,9 +64,11 @@ def test_the_arm64_binary_passes_the_demo_in_qemu(repository, binary_of, tmp_pat
     assert "LISTED" in output(repository / "tools/demo.sh", env=os.environ | {"DNC": str(emulated)}, text=True, timeout=600)
 
 
-def test_helm_renders_the_chart_with_the_image_of_the_release(files, version):
+def test_helm_renders_the_chart_with_the_image_of_the_release(repository, files, version):
+    # The default values need a connection to Kubernetes.
+    values = yaml.safe_load((repository / "helm/tests/values/in-the-clear.yaml").read_text())
     with helm_python.Chart.load(files / f"dnc-{version}.tgz") as chart:
-        templates = chart.render({}, name="dnc", namespace="dnc")
+        templates = chart.render(values, name="dnc", namespace="dnc")
     assert any(f"dnc:{version}" in text for text in templates.values())
 
 
