@@ -389,7 +389,7 @@ def ordered(fields, first, last):
 def query(path, fields):
     fields = with_real_texts(fields)
     if fields.get("opted_in_at"):
-        fields = {**fields, "opted_in_at": "2020-03-04"}
+        fields = {**without(fields, "entry_ids"), "opted_in_at": "2020-03-04"}
     if path.endswith("/usage"):
         fields = {name: str(date.today()) if name.endswith("_date") else value for name, value in fields.items()}
     if path.endswith("/suppression"):
@@ -443,7 +443,7 @@ def map_case(ctx, case):
         if path.endswith("/ftc") and case.method == "PUT":
             # Only a federal registry has an FTC account.
             case.path_parameters = {**case.path_parameters, "id": "federal"}
-        if path.endswith("/close") and case.path_parameters["name"] == "default":
+        if path.endswith("/{name}/close") and case.path_parameters["name"] == "default":
             case.path_parameters = {"name": "other"}
         asked = query(path, asked) if isinstance(asked, dict) else asked
         sent = body(path, sent) if isinstance(sent, dict) else sent
