@@ -39,6 +39,17 @@ def case(name: str, of: dict, firing: int) -> dict:
     }
 
 
+def rules_needed_by(name):
+    """An alert and the recording rules that it reads, in their order. Evaluating all rules for a day takes minutes."""
+    needed = {name}
+    while True:
+        found = [rule for rule in rules() if rule.get("alert", rule.get("record")) in needed]
+        read = {recorded for rule in found for recorded in RECORDED.findall(rule["expr"])}
+        if read <= needed:
+            return sorted(found, key=lambda rule: "alert" in rule)
+        needed |= read
+
+
 def test_promtool_takes_the_rules():
     promtool("check", "rules", *map(str, RULES))
 
@@ -49,8 +60,10 @@ def test_every_alert_has_cases_and_every_case_an_alert():
 
 @pytest.mark.parametrize("name", sorted(CASES))
 def test_an_alert_fires_when_it_should_and_not_otherwise(name, tmp_path):
+    rule_file = tmp_path / "rules.yml"
+    rule_file.write_text(yaml.safe_dump({"groups": [{"name": name, "rules": rules_needed_by(name)}]}))
     file = {
-        "rule_files": list(map(str, RULES)),
+        "rule_files": [str(rule_file)],
         "evaluation_interval": "1m",
         "tests": [case(name, CASES[name]["fires"], 1), case(name, CASES[name]["quiet"], 0)],
     }

@@ -15,9 +15,9 @@ const DAYS: u64 = 20;
 async fn indexed_fixture() -> AuditFixture {
     let fixture = AuditFixture::open().await;
     for age in (1..=DAYS).rev() {
-        let others: Vec<String> = (0..200).map(|line| format!("+1312555{:04}", age * 200 + line)).collect();
+        // One other number, because each distinct number can be a false positive under the index's random secret.
         let ann = [1, DAYS].contains(&age).then_some(ANN);
-        let numbers: Vec<&str> = others.iter().map(String::as_str).chain(ann).collect();
+        let numbers: Vec<&str> = std::iter::repeat_n("+13125550100", 200).chain(ann).collect();
         record_checks_at(
             &fixture.audit,
             DEFAULT_TENANT_ID,
