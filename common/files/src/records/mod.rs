@@ -225,6 +225,12 @@ impl Record {
         parsed.or_else(|| parser.mentioned(cell).last().copied()).or_else(without_prefix)
     }
 
+    /// The cell of the first column that is named like a brand, whatever that column is read as.
+    pub fn brand_cell(&self) -> Option<&str> {
+        let is_brand = |name| crate::FileKind::Calls.field_named(&Phrase::new(name)) == Some(Field::Brand);
+        self.named_cells().find(|(name, _)| is_brand(name)).map(|(_, cell)| cell)
+    }
+
     /// Each column's name with its cell.
     pub fn named_cells(&self) -> impl Iterator<Item = (&str, &str)> + Clone {
         self.layout.columns.iter().zip(&self.cells).map(|(column, cell)| (column.name.as_str(), cell.as_str()))

@@ -1,15 +1,16 @@
 //! Converts the values of an opt-out file's row to a request: its date, name, agent, notes and so on.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use dnc_core::base::failure::MAX_ID_BYTES;
 use dnc_core::base::ids::{RequestId, TenantId};
+use dnc_core::base::scope_name;
 use dnc_core::number::jurisdiction::Jurisdiction;
-use dnc_core::optouts::suppression::{EARLIER_REQUEST_FIELD, MAX_TEXT_BYTES};
+use dnc_core::optouts::suppression::{EARLIER_REQUEST_FIELD, MAX_TEXT_BYTES, Scope};
 use dnc_core::policy::LAW;
 use dnc_diagnostic::{Diagnostic, reason};
 use dnc_files::{Field, FileDates, Layout, LineError, Record, TimeParser, is_placeholder_date, plain_name};
-use dnc_optouts::suppress::{Addition, parse_addition, parse_requested_at};
+use dnc_optouts::suppress::{Addition, parse_addition, parse_requested_at, parse_scope};
 
 use super::opt_outs::NumberRow;
 
@@ -30,6 +31,8 @@ pub struct FieldMapper {
     shortened: u64,
     /// The count of US numbers minus the count of all others.
     us_majority: i64,
+    /// Up to two of the brands that the rows with the default scope name. `None` is a cell without a name.
+    brands: BTreeSet<Option<String>>,
 }
 
 impl FieldMapper {
@@ -83,6 +86,9 @@ impl FieldMapper {
         self.shortened +=
             values(&row.record).values().filter(|(text, max_bytes)| text.len() > *max_bytes).count() as u64;
         self.file_dates.observe(&row.record);
+        if self.is_scoped() && self.brands.len() < 2 && row.record.get(Field::Scope).is_empty() {
+            self.brands.extend(row.record.brand_cell().map(scope_name::key));
+        }
         for date in request_dates(&row.record) {
             let jurisdiction =
                 row.number.as_ref().ok().and_then(|number| Jurisdiction::for_area(number.area()).first());
@@ -130,11 +136,30 @@ impl FieldMapper {
                  dated today and keep the text in the custom field {UNPARSED_DATE_KEY}; use YYYY-MM-DD"
             )));
         }
+        if self.overrules_brands() {
+            // Reference: The file's brand column names other brands than the scope that all its opt-outs get.
+            warnings.push(reason!("brand_column_overruled").warning(
+                "some rows name another brand, or none, but all these opt-outs get one scope, so other brands could still call",
+            ));
+        }
         if let count @ 1.. = self.shortened {
             let message = format!("{count} names, notes or other cells are too long and are stored shortened");
             warnings.push(reason!("values_shortened", count).info(message));
         }
         Ok(warnings)
+    }
+
+    /// Whether the default scope is one brand or campaign.
+    pub(super) fn is_scoped(&self) -> bool {
+        !["", "tenant"].contains(&self.defaults.scope.as_str())
+    }
+
+    fn overrules_brands(&self) -> bool {
+        match (self.brands.first(), parse_scope(&self.defaults.scope)) {
+            _ if self.brands.len() > 1 => true,
+            (Some(named @ Some(_)), Ok(Scope::Brand(chosen))) => *named != scope_name::key(&chosen),
+            _ => false,
+        }
     }
 
     fn request_date(&self, text: &str) -> Option<String> {

@@ -118,14 +118,8 @@ pub(super) fn scan(
     let mut notes = Vec::from_iter(tables.iter().flat_map(ReadAs::diagnostics).chain(about_dates));
     if let Some(fields) = fields {
         notes.retain(|note| note.code != "date_column_unused" || fields.defaults.requested_at.is_empty());
-        if !["", "tenant"].contains(&fields.defaults.scope.as_str()) {
-            let has_brands = notes.extract_if(.., |note| note.code == "opt_outs_for_all_brands").count() > 0;
-            // Reference: The file has a column of brands, but all its opt-outs get one scope; select that brand's rows.
-            notes.extend((has_brands && tables[0].layout.filters.is_empty()).then(|| {
-                reason!("brand_column_overruled").warning(
-                    "the file has a column of brands, but all its opt-outs get one scope, so other brands could still call",
-                )
-            }));
+        if fields.is_scoped() {
+            notes.retain(|note| note.code != "opt_outs_for_all_brands");
         }
         notes.extend(fields.finish_scan(&tables[0].layout)?);
     }
@@ -222,6 +216,23 @@ mod tests {
         let expected = reason!("other_numbers_mentioned", column = "Notes", count = 1, line = 3);
         let notes = scan_and_parse(text, &[]).unwrap().0.notes;
         assert!(notes.len() == 1 && notes[0].reason() == expected, "{notes:?}");
+    }
+
+    #[test]
+    fn one_scope_for_the_rows_of_other_brands_is_a_warning() {
+        let warns = |scope: &str, filters: &[&str]| {
+            let text = "Phone,Brand,Region\n2015550100,Acme Inc,East\n2015550101,Harbor,East\n2015550102,,West\n";
+            let filters = filters.iter().map(|text| text.parse().unwrap()).collect();
+            let mut file = test_file(text, FileKind::OptOuts, LayoutChoices { filters, ..Default::default() });
+            let mut fields = FieldMapper::new(Addition { scope: scope.into(), ..Addition::default() }, NOW_MS);
+            let report = scan(&mut file, Some(&mut fields), &mut UploadTally::default(), &CancellationToken::new());
+            report.unwrap().notes.iter().any(|note| note.code == "brand_column_overruled")
+        };
+        for filters in [&[][..], &["Region=East"], &["Brand=Harbor"], &["Brand!=Harbor"]] {
+            assert!(warns("brand acme", filters), "{filters:?}");
+        }
+        assert!(warns("campaign spring", &[]));
+        assert!(!warns("brand acme", &["Brand=Acme Inc"]) && !warns("brand acme", &["Region=West"]) && !warns("", &[]));
     }
 
     #[test]
