@@ -11,9 +11,10 @@ use clap::{Subcommand, ValueEnum};
 use dnc_client::Client;
 use dnc_core::catalog::access::KeyId;
 use dnc_proto::v1::{ApiKey, CreateKeyRequest, CreatedKey, RotateKeyRequest};
-use jiff::{SignedDuration, Span};
+use jiff::SignedDuration;
 
 use crate::args::ClientArgs;
+use crate::period::parse_duration;
 use crate::{call, call_and_print, call_and_print_list, output};
 
 /// Arguments of `dnc key`.
@@ -188,7 +189,7 @@ impl KeyOutputArgs {
     }
 }
 
-/// What a name means if several live keys have it, as after a rotation.
+/// What a name means if several live keys of one tenant have it, as after a rotation.
 #[derive(Clone, Copy, PartialEq)]
 enum Namesakes {
     Newest,
@@ -210,8 +211,9 @@ fn find<'a>(keys: &'a [ApiKey], id_or_name: &str, namesakes: Namesakes) -> Resul
     }
     let mut named = Vec::from_iter(keys.iter().filter(|key| key.name == id_or_name && key.state == "live"));
     named.sort_by_key(|key| key.created_at.map(|time| (time.seconds, time.nanos)));
-    if named.len() > 1 && namesakes == Namesakes::Ambiguous {
-        let ids = Vec::from_iter(named.iter().map(|key| key.id.as_str()));
+    let has_several_owners = named.iter().any(|key| key.tenant != named[0].tenant);
+    if has_several_owners || (named.len() > 1 && namesakes == Namesakes::Ambiguous) {
+        let ids = Vec::from_iter(named.iter().map(|key| format!("{} ({})", key.id, owner(key))));
         bail!("several keys have this name, so give one's ID; from the oldest to the newest: {}", ids.join(", "));
     }
     named.pop().context("there is no key with this ID, and no live key with this name; see `dnc key list`")
@@ -293,15 +295,6 @@ fn write_key(path: &Path, key: &str) -> Result<()> {
     try_write().with_context(|| format!("failed to write the key to {}", path.display()))
 }
 
-/// Parses a duration such as `90d` into seconds. A day counts as 24 hours.
-fn parse_duration(text: &str) -> Result<u64, String> {
-    let invalid = || "expected a duration, such as 90d, 12h or 30m".to_owned();
-    let span: Span = text.parse().map_err(|_| invalid())?;
-    let duration: SignedDuration =
-        span.to_duration(jiff::SpanRelativeTo::days_are_24_hours()).map_err(|_| invalid())?;
-    u64::try_from(duration.as_secs()).map_err(|_| invalid())
-}
-
 #[cfg(test)]
 mod tests {
     use std::os::unix::fs::PermissionsExt;
@@ -319,11 +312,18 @@ mod tests {
     }
 
     #[test]
-    fn parses_durations_in_days_and_hours() {
-        assert_eq!(
-            (parse_duration("90d"), parse_duration("12h"), parse_duration("0s")),
-            (Ok(7_776_000), Ok(43_200), Ok(0))
-        );
-        assert!(parse_duration("soon").is_err() && parse_duration("-1h").is_err());
+    fn a_name_selects_the_newest_key_only_within_one_tenant() {
+        let key = |id: &str, tenant: &str| ApiKey {
+            id: id.into(),
+            name: "dialer".into(),
+            tenant: tenant.into(),
+            state: "live".into(),
+            ..ApiKey::default()
+        };
+        let keys = [key("old", "acme"), key("new", "acme"), key("other", "harbor")];
+        assert_eq!(find(&keys[..2], "dialer", Namesakes::Newest).unwrap().id, "new");
+        assert!(find(&keys[..2], "dialer", Namesakes::Ambiguous).is_err());
+        assert!(find(&keys, "dialer", Namesakes::Newest).is_err());
+        assert_eq!(find(&keys, "other", Namesakes::Ambiguous).unwrap().tenant, "harbor");
     }
 }

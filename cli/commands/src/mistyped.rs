@@ -33,7 +33,9 @@ enum ResourceKind {
 
 /// Adds a hint to a command's error if an argument names a resource that does not exist.
 pub async fn add_hint(error: Error, arg_matches: &ArgMatches) -> Error {
-    if error.downcast_ref::<dnc_client::Error>().is_some() && uses_system_cas(arg_matches) {
+    let got_no_response =
+        matches!(error.downcast_ref(), Some(dnc_client::Error::Status(_) | dnc_client::Error::Unknown { .. }));
+    if got_no_response && uses_system_cas(arg_matches) {
         return anyhow!("{error:#}\nhint: if the server has its own CA, pass its ca.crt with --ca");
     }
     let code = error.downcast_ref::<RouterRejection>().map(|rejection| rejection.code);

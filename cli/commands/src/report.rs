@@ -9,12 +9,12 @@ use dnc_compliance::report_page;
 use dnc_proto::v1::{
     AuditReport, ComplianceReport, ComplianceRequest, ListAge, ListStats, Stats, StatsRequest, SyncShown,
 };
-use jiff::civil::Date;
 use jiff::{Span, Timestamp, tz::TimeZone};
 
 use super::atomic_output::AtomicOutput;
 use crate::args::ClientArgs;
 use crate::output::{self, thousands};
+use crate::period::Day;
 use crate::upload::or_default_if_unimplemented;
 use crate::{UserContext, call, call_and_print, connect};
 
@@ -24,12 +24,12 @@ const DEFAULT_PERIOD_DAYS: i64 = 30;
 /// The date range of a report.
 #[derive(clap::Args)]
 pub struct PeriodArgs {
-    /// First day, as YYYY-MM-DD (default: 29 days before the last).
-    #[arg(long = "from", alias = "start-date", value_name = "DATE", value_parser = crate::args::parse_date)]
-    start_date: Option<Date>,
-    /// Last day, as YYYY-MM-DD (default: today).
-    #[arg(long = "until", alias = "end-date", value_name = "DATE", value_parser = crate::args::parse_date)]
-    end_date: Option<Date>,
+    /// First day, as YYYY-MM-DD or how long ago, such as 7d (default: 29 days before the last).
+    #[arg(long = "from", alias = "start-date", value_name = "DATE")]
+    start_date: Option<Day>,
+    /// Last day (default: today).
+    #[arg(long = "until", alias = "end-date", value_name = "DATE")]
+    end_date: Option<Day>,
     /// The last full calendar month.
     #[arg(long, conflicts_with_all = ["start_date", "end_date"])]
     last_month: bool,
@@ -65,9 +65,10 @@ impl PeriodArgs {
     fn in_zone(&self, time_zone: String) -> Result<ReportPeriod> {
         let zone = if time_zone.is_empty() { Ok(TimeZone::UTC) } else { TimeZone::get(&time_zone) };
         let zone = zone.ok().context("--time-zone must be a time zone such as America/Chicago")?;
+        let [start_date, end_date] = [self.start_date, self.end_date].map(|day| day.map(|day| day.in_zone(&zone)));
         let today = Timestamp::now().to_zoned(zone).date();
-        let last = if self.last_month { today.first_of_month().yesterday()? } else { self.end_date.unwrap_or(today) };
-        let first = self.start_date.or(self.last_month.then(|| last.first_of_month()));
+        let last = if self.last_month { today.first_of_month().yesterday()? } else { end_date.unwrap_or(today) };
+        let first = start_date.or(self.last_month.then(|| last.first_of_month()));
         let default_start = first.is_none();
         let first = first.or(last.checked_sub(Span::new().days(DEFAULT_PERIOD_DAYS - 1)).ok());
         let start_date = first.context("--until is too early; pass --from too")?.to_string();

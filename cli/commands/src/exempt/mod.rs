@@ -13,7 +13,9 @@ use clap::{Subcommand, ValueEnum};
 use dnc_client::Client;
 use dnc_core::optouts::exemption;
 use dnc_core::policy::RelationshipMonths;
-use dnc_proto::v1::{Exemption, GrantExemptionRequest, ListExemptionsRequest, RevokeExemptionRequest};
+use dnc_proto::v1::{
+    Exemption, GrantExemptionRequest, ListExemptionsRequest, RevokeExemptionRequest, SearchSuppressionsRequest,
+};
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use jiff::{Span, Timestamp};
@@ -204,13 +206,21 @@ async fn grant(args: GrantArgs) -> Result<()> {
         force: args.force,
         source: String::new(),
     };
-    let send = async |client: &Client| client.grant_exemption(request).await;
-    let granted = call(&args.client_args, "failed to grant the exemption", send).await?;
+    let send = async |client: &Client| {
+        let granted = client.grant_exemption(request).await?;
+        let search = SearchSuppressionsRequest { number: granted.phone_number.clone(), ..Default::default() };
+        // A key that only records consents cannot search.
+        let is_opted_out = client.search_suppressions(search).await.map(|page| !page.suppressions.is_empty());
+        Ok((granted, is_opted_out.unwrap_or(false)))
+    };
+    let (granted, is_opted_out) = call(&args.client_args, "failed to grant the exemption", send).await?;
     if let Some(expiry) = federal_expiry(args.basis, &granted.since) {
         output::warning(format_args!("for the National DNC Registry, this {} expired on {expiry}", granted.ground));
     }
-    if args.force {
-        output::note("note: an exemption never overrides an opt-out that is still active");
+    if is_opted_out {
+        output::note(
+            "note: an earlier opt-out still blocks calls; if the person has opted in again, run `dnc suppress remove`",
+        );
     }
     args.client_args.output.print(&granted, |granted| {
         output::line(format_args!(

@@ -5,8 +5,10 @@ use std::process::ExitCode;
 use anyhow::{Result, ensure};
 use dnc_client::Client;
 use dnc_proto::v1;
+use jiff::tz::TimeZone;
 
 use crate::args::ClientArgs;
+use crate::period::Day;
 use crate::{UserContext, call_and_print, connect, output, sanitize};
 
 #[derive(clap::Args)]
@@ -32,12 +34,12 @@ pub struct DefaultsArgs {
 
 #[derive(clap::Args)]
 pub struct UsageArgs {
-    /// First UTC day (default: the first day of the month).
-    #[arg(long = "from", alias = "start-date", value_name = "DATE", default_value = "", hide_default_value = true)]
-    start_date: String,
+    /// First UTC day, as YYYY-MM-DD or how long ago, such as 7d (default: the first day of the month).
+    #[arg(long = "from", alias = "start-date", value_name = "DATE")]
+    start_date: Option<Day>,
     /// Last UTC day (default: today).
-    #[arg(long = "until", alias = "end-date", value_name = "DATE", default_value = "", hide_default_value = true)]
-    end_date: String,
+    #[arg(long = "until", alias = "end-date", value_name = "DATE")]
+    end_date: Option<Day>,
     #[command(flatten)]
     client_args: ClientArgs,
 }
@@ -103,6 +105,8 @@ pub async fn defaults(
 }
 
 pub async fn usage(UsageArgs { start_date, end_date, client_args }: UsageArgs) -> Result<()> {
+    let text = |day: Option<Day>| day.map(|day| day.in_zone(&TimeZone::UTC).to_string()).unwrap_or_default();
+    let (start_date, end_date) = (text(start_date), text(end_date));
     let send = async |client: &Client| client.get_usage(v1::UsageRequest { start_date, end_date }).await;
     let print = |usage: &v1::Usage| {
         let row = |it: &v1::TenantUsage| {

@@ -71,7 +71,7 @@ const EVERYDAY: [(&str, &str, Option<&str>); 5] = [
     ("pass_gate", "2. Ask before each call", None),
     (
         "add_suppression",
-        "3. Record an opt-out",
+        "3. Opt out a number",
         Some(r#"{"phone_number": "201-555-0100", "reason": "asked on a call", "added_by": "agent-7"}"#),
     ),
     (

@@ -47,7 +47,8 @@ async fn a_row_that_is_later_wider_or_ends_an_exemption_is_no_repeat() -> Result
 
     import(&cli, &dated(CUSTOMER, 9), "", "")?;
     import(&cli, &format!("Phone\n{CUSTOMER}\n"), "", "1 was already on the list")?;
-    cli.run(&format!("exempt grant {CUSTOMER} --basis consent --since {} --granted-by web", days_ago(3)))?;
+    let grant = format!("exempt grant {CUSTOMER} --basis consent --since {} --granted-by web", days_ago(3));
+    cli.expect_output(&grant, "an earlier opt-out still blocks calls")?;
     import(&cli, &format!("Phone,Name\n{CUSTOMER},Kim\n"), "", "")?;
     cli.run(&format!("suppress remove {CUSTOMER} --reason asked"))?;
     cli.check(CUSTOMER, "listed")?;
