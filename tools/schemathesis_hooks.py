@@ -27,6 +27,8 @@ SHARDS = 4
 # An exemption that there may have been.
 EXEMPTION = "019aa5f0-7c3e-7b1a-9d52-3f6e8c1b2a40"
 
+FINDING = "20261221-0123456789abcdef"
+
 # Of these a search takes one, and a time goes with some of them.
 SEARCHED = ("number", "prefix", "reason", "added_by", "not_verified_since", "removed")
 # Of these one is explained.
@@ -267,6 +269,9 @@ def registry(fields):
     else:
         # A stored key does not move to a new location.
         fields = {"api_key": None, **fields}
+    if fields.get("type") == "internal":
+        # It has no list files.
+        fields = without(fields, "reading")
     if fields.get("owner"):
         fields = {**fields, "owner": "default"}
     if (fields.get("reading") or {}).get("mapping") is not None:
@@ -313,7 +318,7 @@ def body(path, fields):
     fields = with_real_texts(fields)
     # Only a signed-in user may omit the name.
     if path.endswith("/reports/reviews"):
-        return {**fields, "reviewed_by": "api-test"}
+        return {**fields, "reviewed_by": "api-test", "finding_ids": [FINDING]}
     if path.endswith("/policy-document"):
         return {**fields, "content": "cG9saWN5", "stored_by": "api-test"}
     if path.endswith("/second-factor-secret"):

@@ -155,7 +155,12 @@ fn property(field: &FieldDescriptor, usage: Usage) -> String {
         schema += "nullable, ";
     }
     if let Some(text) = text_type(&options).map(|text| format!("crate::json::{text}")) {
-        schema += &format!("value_type = {}, ", if field.is_list() { format!("Vec<{text}>") } else { text });
+        let value_type = match (field.is_list(), field.supports_presence()) {
+            (true, _) => format!("Vec<{text}>"),
+            (false, true) => format!("Option<{text}>"),
+            (false, false) => text,
+        };
+        schema += &format!("value_type = {value_type}, ");
     }
     match field.kind() {
         Kind::Message(message) if message.full_name() == "google.protobuf.Timestamp" => {

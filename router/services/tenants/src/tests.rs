@@ -242,3 +242,12 @@ async fn a_policy_change_waits_for_the_feature_level_of_a_new_cluster() {
     fake.change(Change::RaiseLevel { to: dnc_core::base::release::LEVEL_6 });
     change.await.expect("the level has risen");
 }
+
+#[tokio::test]
+async fn a_change_that_is_invalid_for_all_tenants_is_rejected() {
+    let tenants = Tenants::new(FakeCluster::bootstrapped().shared());
+    tenants.create(&admin(), create_request("acme", None)).await.expect("create should succeed");
+    let settings = v1::TenantSettingsPatch { time_zone: Some("Mars/Olympus".into()), ..Default::default() };
+    let request = v1::AllTenantsPatch { settings: Some(settings), policies: None };
+    assert!(matches!(tenants.patch_all(&admin(), &request).await, Err(Error::Invalid(_))));
+}

@@ -39,6 +39,7 @@ const MAX_PART_CALLS: usize = 1_000;
 const MAX_PART_BYTES: usize = 256 << 10;
 const MAX_DEFAULT_FIELDS_BYTES: usize = 512;
 const MAX_NOTE_CHECKSUMS_BYTES: usize = 16 << 10;
+const MAX_IMPORT_ID_BYTES: usize = 36;
 const FILE_CHECKSUM_LENGTH: usize = 32;
 
 /// The records of one request.
@@ -394,6 +395,7 @@ impl RecordBatch {
         [&row.call_id, &row.reason, &row.phone_number]
             .into_iter()
             .try_for_each(|text| InvalidField::check_len("unread_rows", text, MAX_ID_BYTES))?;
+        InvalidField::check_len("unread_rows", &row.rejected_import, MAX_IMPORT_ID_BYTES)?;
         let parse = |text: &str| {
             text.parse()
                 .map(convert::millis)

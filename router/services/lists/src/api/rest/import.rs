@@ -128,7 +128,7 @@ pub struct ImportParams {
 #[schema(as = ImportForm)]
 #[expect(dead_code, reason = "describes what `send_form` reads")]
 struct ImportForm {
-    #[schema(value_type = Vec<String>, format = Binary)]
+    #[schema(value_type = Vec<String>, format = Binary, min_items = 1)]
     file: Vec<Vec<u8>>,
 }
 
