@@ -134,11 +134,12 @@ impl EventReader {
                         self.dictionary.addresses.insert(stored.location, outcome);
                         stored
                     });
+                    let awaits_call = is_for_one_call && outcome.verdict == "CLEAR";
                     let call_id = TextHash::new(if head.id.starts_with(SCRUB_ID_PREFIX) { "" } else { head.id });
                     EventKind::Check(CheckEvent {
                         call_id,
                         facts,
-                        stored: StoredCheck { is_before_dialing, is_for_one_call, is_recheck, ..stored },
+                        stored: StoredCheck { is_before_dialing, awaits_call, is_recheck, ..stored },
                     })
                 } else {
                     let read = || {

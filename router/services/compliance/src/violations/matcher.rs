@@ -201,10 +201,7 @@ impl<'a> Matcher<'a> {
             EventKind::Check(event) => {
                 records.checks.drain(..records.checks.len().saturating_sub(MAX_RECENT - 1));
                 records.checks.push_back(Check { at_ms, record, event });
-                if event.stored.is_for_one_call
-                    && matches!(event.stored.result, CheckResult::Clear(_))
-                    && at_ms > self.last_row_ms + MAX_CHECK_LAG_MS
-                {
+                if event.stored.awaits_call && at_ms > self.last_row_ms + MAX_CHECK_LAG_MS {
                     self.awaiting_call.push_back(at_ms);
                 }
                 let ignored = records.opt_outs.iter().map(|(_, opt_out)| opt_out).filter(|opt_out| {

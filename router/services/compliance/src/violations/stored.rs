@@ -157,7 +157,8 @@ pub struct StoredCheck {
     pub is_faultless: bool,
     /// Whether the federal list is a reason for its verdict.
     pub is_on_federal_list: bool,
-    pub is_for_one_call: bool,
+    /// Whether it allowed a single call, which a call log should then have.
+    pub awaits_call: bool,
     /// Whether dnc itself made it, for a lead list in use.
     pub is_recheck: bool,
     /// See [`convert::BEFORE_DIALING`].
@@ -417,7 +418,7 @@ impl StoredCheck {
                     .iter()
                     .all(|name| compliance(outcome, name) <= Some(Compliance::Compliant)),
             is_on_federal_list: outcome.reasons.iter().any(|reason| reason == Reason::FederalDncRegistry.as_str()),
-            is_for_one_call: false,
+            awaits_call: false,
             is_recheck: false,
             is_before_dialing: false,
             overrides_listing: !outcome.detail("ground").is_empty(),

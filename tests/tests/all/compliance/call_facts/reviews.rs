@@ -97,6 +97,9 @@ async fn a_call_that_was_cleared_is_counted_until_a_log_has_it() -> Result<()> {
     for line in 1..=2 {
         cli.run(&format!("check 312555900{line} --call-id c{line}"))?;
     }
+    cli.run("policy set --consent enforce")?;
+    cli.expect_error("check 3125559001 --call-id denied --technology ai_voice --purpose marketing", "UNKNOWN")?;
+    cli.run("policy set --consent report")?;
     let now = Timestamp::now();
     cli.write("old.csv", &format!("phone,time\n3125559001,{:.3}\n", now - jiff::SignedDuration::from_mins(5)))?;
     cli.run("calls import old.csv")?;
