@@ -14,6 +14,7 @@ use dnc_proto::v1::{ApiKey, CreateKeyRequest, CreatedKey, RotateKeyRequest};
 use jiff::SignedDuration;
 
 use crate::args::ClientArgs;
+use crate::connection::ConnectionSettings;
 use crate::period::parse_duration;
 use crate::{call, call_and_print, call_and_print_list, output};
 
@@ -200,31 +201,40 @@ const MIN_OVERLAP_SECONDS: u64 = 60;
 const HEADER: [&str; 8] = ["ID", "NAME", "TENANT", "ROLE", "STATE", "EXPIRES", "NUMBERS/S", "CREATED BY"];
 
 async fn show(id: &str, client_args: &ClientArgs) -> Result<()> {
-    let list = call(client_args, "failed to list the keys", Client::list_keys).await?;
-    let key = find(&list.keys, id, Namesakes::Newest)?;
-    client_args.output.print(key, |key| output::table(&HEADER, [row(key)]))
+    let key = fetch(id, Namesakes::Newest, client_args).await?;
+    client_args.output.print(&key, |key| output::table(&HEADER, [row(key)]))
 }
 
-fn find<'a>(keys: &'a [ApiKey], id_or_name: &str, namesakes: Namesakes) -> Result<&'a ApiKey> {
+async fn fetch(id_or_name: &str, namesakes: Namesakes, client_args: &ClientArgs) -> Result<ApiKey> {
+    let tenant = ConnectionSettings::from_args(client_args)?.tenant;
+    let list = call(client_args, "failed to list the keys", Client::list_keys).await?;
+    find(&list.keys, id_or_name, tenant.as_deref(), namesakes).cloned()
+}
+
+/// A cluster-wide key lists the keys of all tenants, but a name must mean one of `tenant`.
+fn find<'a>(keys: &'a [ApiKey], id_or_name: &str, tenant: Option<&str>, namesakes: Namesakes) -> Result<&'a ApiKey> {
     if let Some(key) = keys.iter().find(|key| key.id == id_or_name) {
         return Ok(key);
     }
     let mut named = Vec::from_iter(keys.iter().filter(|key| key.name == id_or_name && key.state == "live"));
+    named.retain(|key| tenant.is_none_or(|tenant| key.tenant == tenant));
     named.sort_by_key(|key| key.created_at.map(|time| (time.seconds, time.nanos)));
     let has_several_owners = named.iter().any(|key| key.tenant != named[0].tenant);
     if has_several_owners || (named.len() > 1 && namesakes == Namesakes::Ambiguous) {
         let ids = Vec::from_iter(named.iter().map(|key| format!("{} ({})", key.id, owner(key))));
         bail!("several keys have this name, so give one's ID; from the oldest to the newest: {}", ids.join(", "));
     }
-    named.pop().context("there is no key with this ID, and no live key with this name; see `dnc key list`")
+    let owner = tenant.map(|tenant| format!(" in tenant {tenant}")).unwrap_or_default();
+    named
+        .pop()
+        .context(format!("there is no key with this ID, and no live key with this name{owner}; see `dnc key list`"))
 }
 
 async fn resolve_id(id_or_name: &str, namesakes: Namesakes, client_args: &ClientArgs) -> Result<String> {
     if id_or_name.parse::<KeyId>().is_ok() {
         return Ok(id_or_name.into());
     }
-    let list = call(client_args, "failed to list the keys", Client::list_keys).await?;
-    Ok(find(&list.keys, id_or_name, namesakes)?.id.clone())
+    Ok(fetch(id_or_name, namesakes, client_args).await?.id)
 }
 
 async fn list(client_args: &ClientArgs) -> Result<()> {
@@ -321,9 +331,11 @@ mod tests {
             ..ApiKey::default()
         };
         let keys = [key("old", "acme"), key("new", "acme"), key("other", "harbor")];
-        assert_eq!(find(&keys[..2], "dialer", Namesakes::Newest).unwrap().id, "new");
-        assert!(find(&keys[..2], "dialer", Namesakes::Ambiguous).is_err());
-        assert!(find(&keys, "dialer", Namesakes::Newest).is_err());
-        assert_eq!(find(&keys, "other", Namesakes::Ambiguous).unwrap().tenant, "harbor");
+        let id = |keys, tenant, namesakes| find(keys, "dialer", tenant, namesakes).ok().map(|key| key.id.as_str());
+        assert_eq!(id(&keys[..2], None, Namesakes::Newest), Some("new"));
+        assert_eq!(id(&keys[..2], None, Namesakes::Ambiguous), None);
+        assert_eq!(id(&keys, None, Namesakes::Newest), None);
+        assert_eq!(id(&keys, Some("harbor"), Namesakes::Ambiguous), Some("other"));
+        assert_eq!(id(&keys[2..], Some("acme"), Namesakes::Newest), None);
     }
 }

@@ -18,7 +18,8 @@ impl FromStr for Day {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let ago = || time_before(dnc_clock::timestamp(), text).map(Self::Containing);
+        // `1m` is a minute, although it looks like a month.
+        let ago = || time_before(dnc_clock::timestamp(), text).filter(|_| !text.ends_with('m')).map(Self::Containing);
         text.parse()
             .map(Self::Date)
             .ok()
@@ -89,7 +90,7 @@ mod tests {
         let date = |day: Day| day.in_zone(&chicago).to_string();
         assert_eq!(date("2026-12-21".parse().unwrap()), "2026-12-21");
         assert_eq!(date(Day::Containing("2026-12-21T03:00:00Z".parse().unwrap())), "2026-12-20");
-        assert!(matches!("7d".parse(), Ok(Day::Containing(_))) && "soon".parse::<Day>().is_err());
+        assert!(matches!("7d".parse(), Ok(Day::Containing(_))) && "1m".parse::<Day>().is_err());
     }
 
     #[test]

@@ -201,7 +201,7 @@ fn print_report(report: &ComplianceReport) -> Result<()> {
         row("opt-outs removed", suppressions.removed, None),
         vec!["active opt-outs".into(), thousands(suppressions.live), String::new()],
     ]);
-    output::Table::new(&["WHAT", "COUNT", "SHARE"], rows).keep_blanks().print()?;
+    output::Table::new(&["BY UTC DAYS", "COUNT", "SHARE"], rows).keep_blanks().print()?;
     if !report.list_ages.is_empty() {
         output::line("")?;
         let rows = report.list_ages.iter().map(age_row);
