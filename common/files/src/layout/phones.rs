@@ -176,7 +176,7 @@ fn assign_stored_fields(proposal: &mut Proposal) {
     let is_brand = |sample: &ColumnSample| FileKind::Calls.field_named(&sample.name) == Some(Field::Brand);
     proposal.warn(&proposal.guessed(|_, sample| !proposal.layout.has(Field::Scope) && is_brand(sample)), |columns| {
         let column = &columns[0];
-        // Reference: A column names brands, but the opt-outs apply to all; to limit them, import each brand separately.
+        // Reference: A column names brands, but the opt-outs apply to all; to limit them, read a column as the scope.
         reason!("opt_outs_for_all_brands", column)
             .info(format!("these opt-outs apply to all brands, whatever column {column:?} says"))
     });

@@ -225,10 +225,11 @@ impl Record {
         parsed.or_else(|| parser.mentioned(cell).last().copied()).or_else(without_prefix)
     }
 
-    /// The cell of the first column that is named like a brand, whatever that column is read as.
+    /// The cell of the first column that is named like a brand, unless the user chose to ignore it.
     pub fn brand_cell(&self) -> Option<&str> {
         let is_brand = |name| crate::FileKind::Calls.field_named(&Phrase::new(name)) == Some(Field::Brand);
-        self.named_cells().find(|(name, _)| is_brand(name)).map(|(_, cell)| cell)
+        let mut cells = self.layout.columns.iter().zip(&self.cells);
+        cells.find(|(column, _)| column.field != Field::Ignore && is_brand(&column.name)).map(|(_, cell)| cell.as_str())
     }
 
     /// Each column's name with its cell.

@@ -1,6 +1,6 @@
 //! Converts the values of an opt-out file's row to a request: its date, name, agent, notes and so on.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use dnc_core::base::failure::MAX_ID_BYTES;
 use dnc_core::base::ids::{RequestId, TenantId};
@@ -31,13 +31,20 @@ pub struct FieldMapper {
     shortened: u64,
     /// The count of US numbers minus the count of all others.
     us_majority: i64,
-    /// Up to two of the brands that the rows with the default scope name. `None` is a cell without a name.
-    brands: BTreeSet<Option<String>>,
+    /// The [`scope_name::key`] of the default scope's brand.
+    brand: Option<String>,
+    /// Whether any row names a brand, and the count of rows that do not name the default one.
+    names_brands: bool,
+    other_brand_rows: u64,
 }
 
 impl FieldMapper {
     pub fn new(defaults: Addition, now_ms: u64) -> Self {
-        Self { defaults, now_ms, ..Self::default() }
+        let brand = match parse_scope(&defaults.scope) {
+            Ok(Scope::Brand(name)) => scope_name::key(&name),
+            _ => None,
+        };
+        Self { defaults, now_ms, brand, ..Self::default() }
     }
 
     /// An unparsable request date never prevents the opt-out.
@@ -67,6 +74,10 @@ impl FieldMapper {
                 _ => continue,
             });
         }
+        // Under the default brand, the opt-out would not stop the calls of its own.
+        if self.names_brands && self.named_brand(&row.record).is_some_and(|brand| brand != self.brand) {
+            request.scope.clear();
+        }
         // The latest date ends the most exemptions.
         match request_dates(&row.record).map(|text| self.request_date(text).ok_or(text)).collect::<Result<Vec<_>, _>>()
         {
@@ -86,8 +97,9 @@ impl FieldMapper {
         self.shortened +=
             values(&row.record).values().filter(|(text, max_bytes)| text.len() > *max_bytes).count() as u64;
         self.file_dates.observe(&row.record);
-        if self.is_scoped() && self.brands.len() < 2 && row.record.get(Field::Scope).is_empty() {
-            self.brands.extend(row.record.brand_cell().map(scope_name::key));
+        if let Some(brand) = self.named_brand(&row.record) {
+            self.names_brands |= brand.is_some();
+            self.other_brand_rows += u64::from(brand != self.brand);
         }
         for date in request_dates(&row.record) {
             let jurisdiction =
@@ -136,11 +148,13 @@ impl FieldMapper {
                  dated today and keep the text in the custom field {UNPARSED_DATE_KEY}; use YYYY-MM-DD"
             )));
         }
-        if self.overrules_brands() {
-            // Reference: The file's brand column names other brands than the scope that all its opt-outs get.
-            warnings.push(reason!("brand_column_overruled").warning(
-                "some rows name another brand, or none, but all these opt-outs get one scope, so other brands could still call",
-            ));
+        if let (true, count @ 1..) = (self.names_brands, self.other_brand_rows) {
+            // Reference: Some rows name another brand than the one that was chosen, or none, so they apply to all brands.
+            warnings.push(
+                reason!("brand_column_overruled", count).warning(format!(
+                    "rows that apply to all brands, because they name another brand or none: {count}"
+                )),
+            );
         }
         if let count @ 1.. = self.shortened {
             let message = format!("{count} names, notes or other cells are too long and are stored shortened");
@@ -154,12 +168,10 @@ impl FieldMapper {
         !["", "tenant"].contains(&self.defaults.scope.as_str())
     }
 
-    fn overrules_brands(&self) -> bool {
-        match (self.brands.first(), parse_scope(&self.defaults.scope)) {
-            _ if self.brands.len() > 1 => true,
-            (Some(named @ Some(_)), Ok(Scope::Brand(chosen))) => *named != scope_name::key(&chosen),
-            _ => false,
-        }
+    /// The key of the brand that a row names, if the row would otherwise get the default scope's brand.
+    fn named_brand(&self, record: &Record) -> Option<Option<String>> {
+        let gets_default_brand = self.brand.is_some() && record.get(Field::Scope).is_empty();
+        gets_default_brand.then(|| record.brand_cell())?.map(scope_name::key)
     }
 
     fn request_date(&self, text: &str) -> Option<String> {

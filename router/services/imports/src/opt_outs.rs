@@ -219,20 +219,24 @@ mod tests {
     }
 
     #[test]
-    fn one_scope_for_the_rows_of_other_brands_is_a_warning() {
-        let warns = |scope: &str, filters: &[&str]| {
+    fn a_row_that_names_another_brand_or_none_applies_to_all_brands() {
+        let scopes = |filters: &[&str], ignored: &[&str]| {
             let text = "Phone,Brand,Region\n2015550100,Acme Inc,East\n2015550101,Harbor,East\n2015550102,,West\n";
             let filters = filters.iter().map(|text| text.parse().unwrap()).collect();
-            let mut file = test_file(text, FileKind::OptOuts, LayoutChoices { filters, ..Default::default() });
-            let mut fields = FieldMapper::new(Addition { scope: scope.into(), ..Addition::default() }, NOW_MS);
+            let ignored = ignored.iter().map(|name| name.to_string()).collect();
+            let mut file = test_file(text, FileKind::OptOuts, LayoutChoices { filters, ignored, ..Default::default() });
+            let mut fields = FieldMapper::new(Addition { scope: "brand acme".into(), ..Addition::default() }, NOW_MS);
             let report = scan(&mut file, Some(&mut fields), &mut UploadTally::default(), &CancellationToken::new());
-            report.unwrap().notes.iter().any(|note| note.code == "brand_column_overruled")
+            let scopes = Vec::from_iter(rows(&mut file).unwrap().iter().map(|row| fields.to_request(row).scope));
+            let warns = report.unwrap().notes.iter().any(|note| note.code == "brand_column_overruled");
+            assert_eq!(warns, scopes.contains(&String::new()));
+            scopes
         };
-        for filters in [&[][..], &["Region=East"], &["Brand=Harbor"], &["Brand!=Harbor"]] {
-            assert!(warns("brand acme", filters), "{filters:?}");
-        }
-        assert!(warns("campaign spring", &[]));
-        assert!(!warns("brand acme", &["Brand=Acme Inc"]) && !warns("brand acme", &["Region=West"]) && !warns("", &[]));
+        assert_eq!(scopes(&[], &[]), ["brand acme", "", ""]);
+        assert_eq!(scopes(&["Region=East"], &[]), ["brand acme", ""]);
+        assert_eq!(scopes(&["Brand=Harbor"], &[]), [""]);
+        assert_eq!(scopes(&["Region=West"], &[]), ["brand acme"]);
+        assert_eq!(scopes(&["Brand=Harbor"], &["Brand"]), ["brand acme"]);
     }
 
     #[test]
