@@ -109,6 +109,7 @@ impl ComplianceService {
             deadline,
         ) = (request, Instant::now() + timeout);
         InvalidField::check_len("default_fields", &default_fields, MAX_DEFAULT_FIELDS_BYTES)?;
+        InvalidField::check_len("replaces", &replaces, MAX_IMPORT_ID_BYTES)?;
         let counts = [
             ("calls", calls.len()),
             ("lines", lines.len()),
