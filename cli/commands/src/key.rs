@@ -190,7 +190,7 @@ impl KeyOutputArgs {
     }
 }
 
-/// What a name means if several live keys of one tenant have it, as after a rotation.
+/// What a name means if a rotated key and its replacement are both live.
 #[derive(Clone, Copy, PartialEq)]
 enum Namesakes {
     Newest,
@@ -219,8 +219,8 @@ fn find<'a>(keys: &'a [ApiKey], id_or_name: &str, tenant: Option<&str>, namesake
     let mut named = Vec::from_iter(keys.iter().filter(|key| key.name == id_or_name && key.state == "live"));
     named.retain(|key| tenant.is_none_or(|tenant| key.tenant == tenant));
     named.sort_by_key(|key| key.created_at.map(|time| (time.seconds, time.nanos)));
-    let has_several_owners = named.iter().any(|key| key.tenant != named[0].tenant);
-    if has_several_owners || (named.len() > 1 && namesakes == Namesakes::Ambiguous) {
+    let is_rotated = |pair: &[&ApiKey]| pair[0].tenant == pair[1].tenant && pair[0].expires_at.is_some();
+    if !named.windows(2).all(|pair| namesakes == Namesakes::Newest && is_rotated(pair)) {
         let ids = Vec::from_iter(named.iter().map(|key| format!("{} ({})", key.id, owner(key))));
         bail!("several keys have this name, so give one's ID; from the oldest to the newest: {}", ids.join(", "));
     }
@@ -269,7 +269,12 @@ async fn revoke(id: &str, client_args: &ClientArgs) -> Result<()> {
     let id = resolve_id(id, Namesakes::Ambiguous, client_args).await?;
     let send = async |client: &Client| client.revoke_key(&id).await;
     call_and_print(client_args, "failed to revoke the key", send, |key| {
-        output::line(format_args!("key {} ({}) is revoked: no router accepts it", key.id, key.name))
+        output::line(format_args!(
+            "key {} ({}) is revoked: no router accepts it; it was for {}",
+            key.id,
+            key.name,
+            owner(key)
+        ))
     })
     .await
 }
@@ -322,12 +327,13 @@ mod tests {
     }
 
     #[test]
-    fn a_name_selects_the_newest_key_only_within_one_tenant() {
+    fn a_name_selects_only_the_tenants_one_key_or_its_replacement() {
         let key = |id: &str, tenant: &str| ApiKey {
             id: id.into(),
             name: "dialer".into(),
             tenant: tenant.into(),
             state: "live".into(),
+            expires_at: (id == "old").then(Default::default),
             ..ApiKey::default()
         };
         let keys = [key("old", "acme"), key("new", "acme"), key("other", "harbor")];
@@ -335,6 +341,8 @@ mod tests {
         assert_eq!(id(&keys[..2], None, Namesakes::Newest), Some("new"));
         assert_eq!(id(&keys[..2], None, Namesakes::Ambiguous), None);
         assert_eq!(id(&keys, None, Namesakes::Newest), None);
+        let twins = [key("first", "acme"), key("second", "acme")];
+        assert_eq!(id(&twins, None, Namesakes::Newest), None);
         assert_eq!(id(&keys, Some("harbor"), Namesakes::Ambiguous), Some("other"));
         assert_eq!(id(&keys[2..], Some("acme"), Namesakes::Newest), None);
     }

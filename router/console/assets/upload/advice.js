@@ -39,7 +39,7 @@ export const GRID_ADVICE = {
   rows_differ: `If only some count, choose ${ONLY_ROWS} in the menu above it.`,
   rows_withheld: 'If that column does not matter, choose “Ignore this column” above it.',
   opt_outs_for_all_brands:
-    'To limit them, write each cell as “brand NAME”, and choose “Applies to” in the menu above the column.',
+    'To limit them, first declare all of your brands. Then write each cell as “brand NAME”, and choose “Applies to” in the menu above the column.',
   opt_outs_outrank_consent: 'If they have opted in again, remove them from your internal DNC list.',
   opt_ins_reversed:
     'If the file is a log of past requests, undo this import. Then repeat it with “Skip people who opted in again later”.',
