@@ -9,6 +9,7 @@
 #   EXAMPLES  requests for each operation and phase (20)
 #   SECONDS_MAX  after which it fails (3600)
 #   SEED      of the requests (1)
+#   ONLY      a regular expression for the paths to test (all)
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=tools/servers.sh
@@ -45,7 +46,7 @@ code=0
 SCHEMATHESIS_HOOKS=schemathesis_hooks PYTHONPATH=tools PYTHONDONTWRITEBYTECODE=1 \
     timeout --signal=INT --kill-after=10 "${SECONDS_MAX:-3600}" \
     "$python" -m schemathesis.cli --config-file tools/schemathesis.toml run "$url/api/v1/openapi.json" \
-    --url "$url" --no-color --generation-database=none \
+    --url "$url" --no-color --generation-database=none ${ONLY:+--include-path-regex "$ONLY"} \
     --max-examples "${EXAMPLES:-20}" --seed "${SEED:-1}" || code=$?
 if [ "$code" -ne 0 ] && [ -s "$work/dev.log" ]; then
     echo "what the cluster said last:" >&2

@@ -35,6 +35,7 @@ pub use self::api::{HistoryApi, require_write};
 pub use self::completed::{CompletedJob, RECORD_TIMEOUT, record_completed};
 pub use self::error::{Error, rejection_kind};
 pub use self::messages::undo_result;
+pub use self::notes::MAX_CHECKSUMS_BYTES;
 pub use self::records::{RECHECK_SOURCE, STORED_SCRUB_SOURCE, entry_namespace};
 pub use self::removals::FileHistory;
 pub use self::undo::check_reason;

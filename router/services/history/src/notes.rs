@@ -9,7 +9,7 @@ use dnc_core::shard::job::{Job, JobKind};
 
 use crate::{Error, History};
 
-const MAX_CHECKSUMS_BYTES: usize = 64 << 10;
+pub const MAX_CHECKSUMS_BYTES: usize = 64 << 10;
 const MAX_REVIEWS: usize = 16;
 
 impl History {

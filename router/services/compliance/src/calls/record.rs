@@ -110,6 +110,7 @@ impl ComplianceService {
         ) = (request, Instant::now() + timeout);
         InvalidField::check_len("default_fields", &default_fields, MAX_DEFAULT_FIELDS_BYTES)?;
         InvalidField::check_len("replaces", &replaces, MAX_IMPORT_ID_BYTES)?;
+        InvalidField::check_len("note_checksums", &note_checksums, dnc_history::MAX_CHECKSUMS_BYTES)?;
         let counts = [
             ("calls", calls.len()),
             ("lines", lines.len()),
@@ -121,8 +122,10 @@ impl ComplianceService {
         if let Some((field, _)) = counts.into_iter().find(|(_, count)| *count > MAX_CALLS) {
             return Err(InvalidField::new(field, format!("must have at most {MAX_CALLS} items")).into());
         }
-        if lines.iter().any(|line| i32::try_from(*line).is_err()) {
-            return Err(InvalidField::new("lines", format!("must each be at most {}", i32::MAX)).into());
+        for (field, values) in [("lines", &lines), ("calls_with_notes", &calls_with_notes)] {
+            if values.iter().any(|value| i32::try_from(*value).is_err()) {
+                return Err(InvalidField::new(field, format!("must each be at most {}", i32::MAX)).into());
+            }
         }
         let dispositions = requests::dispositions(&self.cluster.snapshot().catalog, tenant);
         let (has_level_7, calls_with_notes) =
