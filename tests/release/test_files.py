@@ -58,10 +58,16 @@ def test_the_package_and_the_image_have_the_binary_of_the_archive(files, version
 
 
 def test_the_arm64_binary_passes_the_demo_in_qemu(repository, binary_of, tmp_path):
-    emulated = tmp_path / "dnc"
-    emulated.write_text(f'#!/bin/sh\nexec qemu-aarch64 -L /usr/aarch64-linux-gnu {binary_of("aarch64")} "$@"\n')
-    emulated.chmod(0o755)
-    assert "LISTED" in output(repository / "tools/demo.sh", env=os.environ | {"DNC": str(emulated)}, text=True, timeout=600)
+    """dnc starts itself to unpack files, so the kernel must know the emulator. From Linux 6.7, a user namespace can register its own."""
+    emulator = tmp_path / "qemu"
+    emulator.write_text('#!/bin/sh\nexec /usr/bin/qemu-aarch64 -L /usr/aarch64-linux-gnu "$@"\n')
+    emulator.chmod(0o755)
+    # The ELF header has the machine type at offset 18.
+    entry = rf":arm64:M:18:\xb7\x00::{emulator}:"
+    script = 'cd /proc/sys/fs && mount -t binfmt_misc none binfmt_misc && printf %s "$0" >binfmt_misc/register && exec "$1"'
+    command = "unshare", "--map-root-user", "--mount", "sh", "-c", script, entry, repository / "tools/demo.sh"
+    environment = os.environ | {"DNC": str(binary_of("aarch64"))}
+    assert "LISTED" in output(*command, env=environment, text=True, timeout=600)
 
 
 def test_helm_renders_the_chart_with_the_image_of_the_release(repository, files, version):
