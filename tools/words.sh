@@ -6,7 +6,7 @@ cd "$(dirname "$0")/.."
 
 terms='anew|doors?|by turns|unless (told|said)|for good|mend(s|ed)?|dear(er|est)|99 of 100|folders?|in the clear'
 files=(README.md ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md SECURITY.md chaos/README.md deploy/*.toml helm/dnc/values.yaml
-    helm/dnc/templates/NOTES.txt helm/dnc/observability/rules/alerts.yml docs/*.md tests/fuzz/README.md docs/*/*.md
+    helm/dnc/templates/NOTES.txt helm/dnc/observability/rules/alerts.yml docs/*.md tests/fuzz/README.md docs/*/*.md docs/*/*/*.md
     docs/reference/openapi.json proto/proto/dnc/v1/*.proto)
 
 mapfile -t sources < <(find . \( -name target -o -name node_modules -o -path ./tests/released \) -prune \

@@ -1,4 +1,4 @@
-//! How much of the catalog a tenant may use (`docs/adr/0047`).
+//! How much of the catalog a tenant may use (`docs/contributing/adr/0047`).
 //!
 //! From feature level 7, each tenant has an *allowance* of each resource, whatever the others use. What it needs beyond
 //! that comes from a *pool*, which all tenants [share](crate::base::share) with the cluster's administrators.

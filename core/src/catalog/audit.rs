@@ -2,7 +2,7 @@
 //! yet.
 //!
 //! A change and its audit record share one Raft log entry, so neither can exist without the other. Records are queued
-//! here, or in a shard's [`crate::shard::journal`], until a router archives them (`docs/adr/0030`).
+//! here, or in a shard's [`crate::shard::journal`], until a router archives them (`docs/contributing/adr/0030`).
 
 use core::net::IpAddr;
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! Records of unsafe recoveries, in which a shard that permanently lost its quorum restarted from one replica.
 //!
-//! These records are never deleted, because they show which guarantees were broken, when and why. See `docs/adr/0016`.
+//! These records are never deleted, because they show which guarantees were broken, when and why. See `docs/contributing/adr/0016`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,6 @@
 //! How clusters that share a history relate. A cluster that was restored from another is either a copy of it or its
 //! *successor*. A successor leaves a *mark* in the old cluster's backup location, and the old cluster stops serving when
-//! it finds one, because it lacks the opt-outs that the successor has accepted. See `docs/adr/0038`.
+//! it finds one, because it lacks the opt-outs that the successor has accepted. See `docs/contributing/adr/0038`.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Undoing an import or a single opt-out (`docs/adr/0041`). Needs feature level 6.
+//! Undoing an import or a single opt-out (`docs/contributing/adr/0041`). Needs feature level 6.
 //!
 //! An ended entry never becomes active again, so that backups can be replayed in any order. An undo *restores* an
 //! exemption or an opt-out by adding a copy of it. A *replacement* is an import that withdraws the exemptions that its file omits.

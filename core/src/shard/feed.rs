@@ -1,4 +1,4 @@
-//! Feeds: each shard's ordered event logs, which subscribers and webhooks consume (`docs/adr/0031`).
+//! Feeds: each shard's ordered event logs, which subscribers and webhooks consume (`docs/contributing/adr/0031`).
 //!
 //! Events are numbered from 1, so a consumer's position is a single integer. Unlike the [`crate::shard::journal`], a feed does
 //! not wait for consumers: new entries evict old ones.

@@ -11,7 +11,7 @@
 //! replica can have committed anything. The leader itself reports whether its lease is valid (`dnc_consensus::Lease`),
 //! which does depend on clocks.
 //!
-//! This module does no I/O and reads no clock. docs/adr/0002 has the full argument.
+//! This module does no I/O and reads no clock. docs/contributing/adr/0002 has the full argument.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

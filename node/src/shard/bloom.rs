@@ -21,7 +21,7 @@ use parking_lot::Mutex;
 
 use super::prefetch;
 
-/// With [`HASHES`], a full filter has one false positive in 15,000 (docs/adr/0032).
+/// With [`HASHES`], a full filter has one false positive in 15,000 (docs/contributing/adr/0032).
 const BITS_PER_NUMBER: usize = 24;
 
 /// Hashes per number. 17 would minimize false positives, but with 7 at most 25% of the bits are set, so most misses end

@@ -3,7 +3,7 @@
 //! [`machine`] consumes the Raft log, and [`apply`] executes its commands. [`lookup`] is the hot path. It reads the
 //! overlay (log entries that are not applied yet), the live index (active opt-outs and exemptions) behind its Bloom
 //! filter, and the in-memory lists. Quorum reads are correct only if the overlay is read before both the filter and the
-//! index: see docs/adr/0002. [`query`] serves all other reads, and [`keys`] defines the storage layout. Nothing in this
+//! index: see docs/contributing/adr/0002. [`query`] serves all other reads, and [`keys`] defines the storage layout. Nothing in this
 //! module sends messages, knows about other replicas, or reads a clock except to enforce deadlines.
 
 mod answer_codes;

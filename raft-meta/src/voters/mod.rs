@@ -1,7 +1,7 @@
 //! Membership of the meta group: adding voters, removing them, and replacing those that lost their data directory.
 //!
 //! A voter with a new data directory must not act as its former Raft member, because it has forgotten that member's
-//! votes and acknowledged entries. So each directory is a separate member (see `docs/adr/0019`), which joins in 3
+//! votes and acknowledged entries. So each directory is a separate member (see `docs/contributing/adr/0019`), which joins in 3
 //! steps. At an operator's request, the leader adds it as a learner ([`change`]). It catches up on the log. A joint
 //! consensus change then promotes it and removes its predecessor, if any ([`next`]). The only state between steps is
 //! the membership itself, so any leader can continue.

@@ -1,4 +1,4 @@
-//! Undoes an import or a single opt-out (`docs/adr/0041`). No record is deleted.
+//! Undoes an import or a single opt-out (`docs/contributing/adr/0041`). No record is deleted.
 //!
 //! An exemption is restored only if it is still `Restorable`, could be granted now, and was in every later replacement
 //! of its source. An act that these checks could not see makes the exemption's end final when it arrives.

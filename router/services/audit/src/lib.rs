@@ -1,4 +1,4 @@
-//! The audit log: records of checks, changes and calls, which can be proven years later. `docs/adr/0030` explains the
+//! The audit log: records of checks, changes and calls, which can be proven years later. `docs/contributing/adr/0030` explains the
 //! design, and `dnc_proof` defines the formats.
 //!
 //! ```text

@@ -12,7 +12,7 @@
 //!   [`recovery`].
 //! - [`succession`] keeps a lost cluster and its replacement from both serving.
 //!
-//! A router runs one create, verify or restore at a time, and cancels it if the client disconnects. See `docs/adr/0014`
+//! A router runs one create, verify or restore at a time, and cancels it if the client disconnects. See `docs/contributing/adr/0014`
 //! for the correctness argument.
 
 mod api;

@@ -1,4 +1,4 @@
-//! Delivers events to stream subscribers and webhooks. See `docs/adr/0031` for the design.
+//! Delivers events to stream subscribers and webhooks. See `docs/contributing/adr/0031` for the design.
 //!
 //! A feed is a numbered sequence of retained events. The hub follows each feed once for all subscribers of a router.
 //!

@@ -2,7 +2,7 @@
 //! restore can use a copy of the backups, or a disk that was taken from the running server.
 //!
 //! Each server sends its [`Lineage`] to its own URL, which a replacement may have taken over, and to the URLs of the servers
-//! that it replaces. The receiver responds with its own. See `docs/adr/0038`.
+//! that it replaces. The receiver responds with its own. See `docs/contributing/adr/0038`.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::ControlFlow;

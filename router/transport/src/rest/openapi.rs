@@ -1,6 +1,6 @@
 //! The OpenAPI document, built from the annotations of the handlers, and a page to browse it.
 //!
-//! Most handlers and their annotations are generated; `docs/adding-an-endpoint.md` also covers hand-written ones.
+//! Most handlers and their annotations are generated; `docs/contributing/adding-an-endpoint.md` also covers hand-written ones.
 //! [`document`] adds the parts common to all operations: `x-request-id`, `Retry-After`, the common errors, and the body
 //! of every error.
 

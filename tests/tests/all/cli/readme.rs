@@ -12,7 +12,7 @@ use dnc_tests::wait::until;
 use tempfile::TempDir;
 use tokio::process::Command;
 
-const PAGES_WITH_SOURCE_PATHS: [&str; 3] = ["docs/glossary.md", "docs/adding-a-field.md", "docs/adding-an-endpoint.md"];
+const PAGES_WITH_SOURCE_PATHS: [&str; 3] = ["docs/contributing/glossary.md", "docs/contributing/adding-a-field.md", "docs/contributing/adding-an-endpoint.md"];
 
 fn repo_root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")

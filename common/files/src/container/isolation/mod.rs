@@ -1,5 +1,5 @@
 //! Unpacks files in a child process, so that a file that exhausts memory or CPU time fails only its own request
-//! (`docs/adr/0039`).
+//! (`docs/contributing/adr/0039`).
 //!
 //! The child, or *worker*, is this program again. It has no file and no secret: it fetches the file's bytes from its
 //! parent, and sends back plain text. `protocol` has the messages, `parent` and `worker` the two sides.

@@ -1,5 +1,5 @@
 //! The change log: the writes that a cluster has acknowledged since its full backups, stored in the same location
-//! (`docs/adr/0014`).
+//! (`docs/contributing/adr/0014`).
 //!
 //! ```text
 //! changes-CLUSTER/head.json                 the latest checkpoint, and which router writes the log

@@ -1,4 +1,4 @@
-//! Keeps two clusters with a common history from both serving as if each had every opt-out (`docs/adr/0038`).
+//! Keeps two clusters with a common history from both serving as if each had every opt-out (`docs/contributing/adr/0038`).
 //!
 //! A cluster that replaces another is its *successor*, and the other is its *predecessor*.
 //!

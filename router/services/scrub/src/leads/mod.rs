@@ -1,4 +1,4 @@
-//! Lead lists in use: scrubs whose clean numbers a dialer keeps calling. See `docs/adr/0049` for the design.
+//! Lead lists in use: scrubs whose clean numbers a dialer keeps calling. See `docs/contributing/adr/0049` for the design.
 //!
 //! | module | job |
 //! | --- | --- |
