@@ -32,7 +32,7 @@ SEED ?= 1
 MINUTES ?= 1
 SEEDS ?= 3
 
-.PHONY: help setup setup-ci areas debug build-tests build dist release test-release tools pgo demo test check test-cluster test-generated-clients test-client-mocks test-first-run test-ftc lint-workflows test-upgrade test-upgrade-offline api-test client-test clients test-clients test-hours test-year test-server test-integrations test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare bench-scrub flame instructions soak sim chaos chaos-smoke chaos-mutants fuzz nightly ci
+.PHONY: help setup setup-ci areas debug build-tests build dist release test-release tools pgo demo test check test-cluster test-generated-clients test-client-mocks test-first-run test-manual site test-ftc lint-workflows test-upgrade test-upgrade-offline api-test client-test clients test-clients test-hours test-year test-server test-integrations test-console test-helm test-dashboards test-chart deb test-deb test-deb-image image compose-up test-image test-kubernetes lint reference deny bench bench-compare bench-scrub flame instructions soak sim chaos chaos-smoke chaos-mutants fuzz nightly ci
 
 help:        ## list the targets
 	@grep -E '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed -E 's/:.*## +/\t/' | expand -t 22
@@ -42,7 +42,7 @@ setup:       ## install the build dependencies (clang, libclang) and build Rocks
 	@tools/rocksdb.sh
 
 setup-ci:    ## install the system packages of all CI steps
-	@tools/setup.sh --tests --python --rules --console --server
+	@tools/setup.sh --tests --python --rules --console --server --manual
 
 # Naming a test target turns on the features of dev-dependencies, so that the tests reuse this build.
 debug: setup ## build the unoptimized binary, for the demo and the tests
@@ -143,6 +143,13 @@ test-first-run: $(BUILD_TESTED) ## the same, with only the tests of the first ru
 	@tools/setup.sh --console
 	tests/console/run.sh lint
 	DNC=$(TESTED) tests/console/run.sh test tests/console/first-run.test.js tests/console/server*.test.js
+
+test-manual: $(BUILD_TESTED) ## run the commands of the manual, and compare their output; needs ports 7400 and 7480. Option: PAGES=docs/scrub.md
+	@tools/setup.sh --manual
+	DNC=$(TESTED) "$$(tools/python.sh tests/hours/requirements.txt)" -m pytest -q -p no:cacheprovider tests/manual
+
+site:        ## build the manual as a site, into site/ in the target directory, and check its links; needs micromamba
+	tools/site.sh
 
 test-ftc: $(BUILD_TESTED) ## download a national-size list from the FTC mock in bounded memory; use PROFILE=release
 	DNC=$(TESTED) PATIENCE_MS=1800000 tests/console/run.sh test tests/console/ftc-national.js

@@ -18,6 +18,7 @@
 #   --test-release  mmdebstrap, ip and QEMU, to test the files of a release
 #   --test-deb      mmdebstrap, systemd-nspawn and curl, to test the package
 #   --console       Chromium, for the console tests. Install Node.js 20 yourself: Debian 12's is too old
+#   --manual        curl and jq, for the commands of the manual
 #   --server        Pebble, nginx and Caddy, for the tests of `dnc server`
 #   --integrations  Kamailio, SIPp, nginx, curl, phpredis and Perl's libcurl binding. These tests also need Node.js 20
 set -euo pipefail
@@ -78,6 +79,10 @@ missing_packages() {
             has nginx || echo nginx
             has caddy || echo caddy
             has openssl || echo openssl
+            ;;
+        --manual)
+            has curl || echo curl
+            has jq || echo jq
             ;;
         --java) has java || echo default-jre-headless ;;
         --count) has valgrind || echo valgrind ;;

@@ -1,50 +1,15 @@
-//! Part of the build script: renders the pages of the manual that the console's users need as HTML.
+//! Part of the build script: renders the manual as HTML.
 
 use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd, html};
 
-/// Paths in `docs/`, without the extension.
-pub const PAGES: [&str; 22] = [
-    "manager",
-    "console",
-    "server",
-    "users",
-    "alerts",
-    "ftc",
-    "scrub",
-    "leads",
-    "layouts",
-    "history",
-    "attempts",
-    "reassigned",
-    "registries",
-    "loads",
-    "files",
-    "policies",
-    "calls",
-    "compliance",
-    "webhooks",
-    "backup",
-    "glossary",
-    "integrations/README",
-];
-
-/// Omits screenshots. A link to a page that is not embedded becomes plain text.
-pub fn render(page: &str, markdown: &str) -> String {
-    let (mut events, mut is_plain_link) = (Vec::new(), false);
-    let mut parser = Parser::new_ext(markdown, Options::ENABLE_TABLES);
-    while let Some(mut event) = parser.next() {
+/// Links stay relative, because the pages are served with the paths that they have in `docs/`.
+pub fn render(markdown: &str) -> String {
+    let mut events = Vec::new();
+    for mut event in Parser::new_ext(markdown, Options::ENABLE_TABLES) {
         match &mut event {
-            Event::Start(Tag::Image { .. }) => {
-                parser.find(|event| *event == Event::End(TagEnd::Image));
-                continue;
+            Event::Start(Tag::Link { dest_url, .. }) if !dest_url.contains("://") => {
+                *dest_url = dest_url.replacen(".md", ".html", 1).into();
             }
-            Event::Start(Tag::Link { dest_url, .. }) => {
-                let url = embedded_url(page, dest_url);
-                is_plain_link = url.is_none();
-                let Some(url) = url else { continue };
-                *dest_url = url.into();
-            }
-            Event::End(TagEnd::Link) if is_plain_link => continue,
             Event::End(TagEnd::Heading(_)) => set_heading_id(&mut events),
             _ => {}
         }
@@ -53,18 +18,6 @@ pub fn render(page: &str, markdown: &str) -> String {
     let mut body = String::new();
     html::push_html(&mut body, events.into_iter());
     include_str!("manual.html").replace("{{ body }}", &body)
-}
-
-fn embedded_url(page: &str, link: &str) -> Option<String> {
-    if link.starts_with('#') || link.contains("://") {
-        return Some(link.into());
-    }
-    let (path, fragment) = link.split_once(".md")?;
-    let path = match page.split_once('/') {
-        Some((directory, _)) => path.strip_prefix("../").map_or_else(|| format!("{directory}/{path}"), String::from),
-        None => path.into(),
-    };
-    PAGES.contains(&path.as_str()).then(|| format!("/console/manual/{path}.html{fragment}"))
 }
 
 /// Gives the last heading the anchor that links in Markdown use for it.

@@ -134,10 +134,15 @@ test("every link within the sidebar's manual leads to a page and heading", '#/ru
   const links = new Set([await tab.getByRole('link', { name: 'Manual' }).getAttribute('href')]);
   for (const link of links) {
     const [path, anchor] = link.split('#');
-    const page = await (await cluster.fetch(path)).text();
+    const response = await cluster.fetch(path);
+    const page = await response.text();
+    assert.equal(response.status, 200, link);
+    if (!path.endsWith('.html')) continue;
     assert.ok(page.includes(anchor ? ` id="${anchor}"` : '<h1'), link);
-    for (const [, url] of page.matchAll(/<a href="(?!http)([^"]+)"/g))
-      links.add(url.startsWith('#') ? path + url : url);
+    for (const [, url] of page.matchAll(/<(?:a href|img src)="(?!http)([^"]+)"/g)) {
+      const { pathname, hash } = new URL(url, `http://localhost${path}`);
+      links.add(pathname + hash);
+    }
   }
   assert.ok(links.has('/console/manual/glossary.html'));
 });

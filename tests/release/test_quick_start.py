@@ -2,31 +2,15 @@
 
 import os
 import platform
-import re
 import shutil
 import subprocess
 import sys
 
 import pytest
+import transcript
 
 MAX_COMMANDS = 12
-SEPARATOR = "=== next command"
 HOME = "/home/developer"
-
-
-def transcript(page):
-    """The commands of a page's `console` blocks, each with the lines of its output."""
-    blocks = "".join(re.findall(r"(?ms)^```console\n(.*?)^```", page))
-    steps = []
-    for step in re.split(r"(?m)^\$ ", blocks)[1:]:
-        command = re.match(r"(?s)[^\n]*<<'END'\n.*?\nEND\n|[^\n]*\n", step)[0]
-        steps.append((command, step[len(command) :].splitlines()))
-    return steps
-
-
-def pattern(lines):
-    """In the page, `...` stands for any text, and a line with only that for any lines."""
-    return "".join("(?:.*\n)*" if line == "..." else re.escape(line).replace(r"\.\.\.", ".*") + "\n" for line in lines)
 
 
 @pytest.fixture
@@ -48,10 +32,9 @@ def system(files, version, tmp_path):
 
 
 def test_the_quick_start_prints_what_its_page_shows(repository, system):
-    steps = transcript((repository / "docs/developer.md").read_text())
+    steps = transcript.parse((repository / "docs/developer.md").read_text())
     assert len(steps) <= MAX_COMMANDS
-    script = f"set -e; exec 2>&1; cd {HOME}/dnc\n" + "".join(f"echo '{SEPARATOR}'\n{command}" for command, _ in steps)
-    (system / "steps.sh").write_text(script)
+    (system / "steps.sh").write_text(f"set -e; cd {HOME}/dnc\n" + transcript.script(steps))
     environment = f"HOME={HOME} PATH=/usr/bin PIP_NO_INDEX=1 PIP_FIND_LINKS=/pypi PIP_DISABLE_PIP_VERSION_CHECK=1"
     start = 'ip link set lo up && mount -t proc proc "$0/proc" && exec chroot --userspec=developer:developer "$0"'
     start += f" env -i {environment} bash /steps.sh"
@@ -59,5 +42,4 @@ def test_the_quick_start_prints_what_its_page_shows(repository, system):
     command = "unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "sh", "-c", start, system
     result = subprocess.run(command, stdout=subprocess.PIPE, text=True, timeout=300, env={"PATH": os.environ["PATH"]})
     assert result.returncode == 0, result.stdout
-    for (command, lines), printed in zip(steps, result.stdout.split(SEPARATOR + "\n")[1:], strict=True):
-        assert re.fullmatch(pattern(lines), printed), f"$ {command}{printed}"
+    assert not transcript.differences(steps, result.stdout)

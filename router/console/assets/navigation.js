@@ -57,7 +57,7 @@ export function navigation(tenants, actions) {
     // A hidden entry keeps its slot, so that no link that is being clicked or has the focus becomes another.
     entries.map((it) => (isListed(it) ? link(it) : '')),
   ];
-  return html`<div class="brand"><img src="/console/icon.svg" alt="" /><b>dnc</b>${manualLink('Manual', 'manager')}</div>
+  return html`<div class="brand"><img src="/console/icon.svg" alt="" /><b>dnc</b>${manualLink('Manual', 'README')}</div>
     <button class="menu" type="button" aria-expanded="false"
       @click=${() => setMenu(!document.body.classList.contains('menu-open'))}>${icon('menu')}Menu</button>
     ${tenantChooser(tenants, actions.changed)}

@@ -1,4 +1,4 @@
-//! The web console: serves the files of `assets/`, which are embedded in the binary.
+//! The web console: serves the files of `assets/` and the manual, which are embedded in the binary.
 //!
 //! The files are the same for all users and need no API key. The console gets all of its data from the API, like any
 //! other client.
@@ -41,7 +41,10 @@ fn media_type(name: &str) -> Option<&'static str> {
         "js" => "text/javascript; charset=utf-8",
         "css" => "text/css; charset=utf-8",
         "svg" => "image/svg+xml",
-        "txt" => "text/plain; charset=utf-8",
+        "png" => "image/png",
+        "json" => "application/json",
+        "txt" | "csv" | "xml" => "text/plain; charset=utf-8",
+        "zip" => "application/zip",
         _ => return None,
     })
 }

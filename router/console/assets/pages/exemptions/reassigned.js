@@ -64,7 +64,7 @@ export default function reassigned(page) {
       'Numbers to query',
       hint([
         "Consent ends when a number changes hands. Each month, from the 16th, send these files to the FCC's Reassigned Numbers Database or to a reseller. ",
-        manualLink('How it works', 'reassigned'),
+        manualLink('How it works', 'consent'),
       ]),
       row(button('Find the numbers that are due', () => due.run())),
       outcome(due, downloads),
