@@ -1,4 +1,8 @@
 //! Recognizes a list that was loaded before, by its bytes or its numbers, so that loading it again does not make it fresh.
+//!
+//! Each area of [`MIN_CHANGING_SIZE`] numbers is also compared alone, except in a single file that covers all areas. A
+//! list that only lost numbers is recognized if that many remain and the earlier version is kept. If a kept version
+//! cannot be read, equal counts are taken for equal numbers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
