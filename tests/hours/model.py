@@ -178,7 +178,7 @@ def pairs(query: Query) -> list[tuple[str, str]]:
         address[state] = zones
     if query.state:
         state = STATE_BY_ABBREVIATION[query.state]
-        # docs/policies.md: a state alone keeps the zones of a number from that state.
+        # docs/reference/policies.md: a state alone keeps the zones of a number from that state.
         own_zones = {zone for own, zone in number_pairs(query.phone) if own == state and not query.zip and not query.time_zone}
         address.setdefault(state, own_zones or STATE_ZONES[state])
     possible = {(state, zone) for state, zones in address.items() for zone in zones} or number_pairs(query.phone)
