@@ -60,7 +60,7 @@ def test_a_rolling_upgrade_and_its_rollback_fail_no_check_and_lose_no_opt_out(re
 
 def test_the_documented_offline_upgrade_restarts_the_cluster_with_its_data(release: Release) -> None:
     install_previous(release)
-    page = ROOT / "docs" / "upgrades.md"
+    page = ROOT / "docs" / "reference" / "upgrades.md"
     with release.step("stop all pods"):
         for line in typed(page, "kubectl"):
             release.kubectl(*shlex.split(line)[1:])
