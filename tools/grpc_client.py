@@ -1,4 +1,4 @@
-"""Tests docs/grpc-service-config.json and the channel options in docs/calling.md with the standard gRPC client.
+"""Tests docs/grpc-service-config.json and the channel options in docs/grpc.md with the standard gRPC client.
 
 Run it with `make client-test`.
 """
@@ -111,7 +111,7 @@ def test_a_throttled_check_is_retried(address: str, http_port: int) -> None:
 
 
 def documented_options() -> list[tuple[str, int]]:
-    return [ast.literal_eval(option) for option in re.findall(r'\("grpc\.[a-z0-9_.]+", \d+\)', (DOCS / "calling.md").read_text())]
+    return [ast.literal_eval(option) for option in re.findall(r'\("grpc\.[a-z0-9_.]+", \d+\)', (DOCS / "grpc.md").read_text())]
 
 
 def test_no_check_fails_while_one_of_two_routers_is_paused(processes: Processes, paused: Router, healthy: Router) -> None:
