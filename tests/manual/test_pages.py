@@ -18,8 +18,8 @@ from clock import Clock
 
 DOCS = Path(__file__).parents[2] / "docs"
 # These need the files of a release. tests/release runs the first page, and tests/generated the voice agent of the second.
-NEEDS_RELEASE = {DOCS / "developer.md", DOCS / "clients.md"}
-ALL_PAGES = sorted(page for page in [*DOCS.rglob("*.md"), DOCS.parent / "README.md"] if "```console" in page.read_text() and page not in NEEDS_RELEASE)
+NEED_RELEASE = {DOCS / "developer.md", DOCS / "clients.md"}
+ALL_PAGES = sorted(page for page in [*DOCS.rglob("*.md"), DOCS.parent / "README.md"] if "```console" in page.read_text() and page not in NEED_RELEASE)
 PAGES = [Path(name) for name in os.environ.get("PAGES", "").split()] or ALL_PAGES
 # A Tuesday, within calling hours in Ohio.
 START = datetime(2027, 1, 12, 16, tzinfo=UTC)
