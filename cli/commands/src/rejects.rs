@@ -54,7 +54,7 @@ pub fn write(path: Option<&Path>, table: &mut RejectTable) -> Result<()> {
     let Some(path) = path.filter(|_| !text.is_empty()) else { return Ok(()) };
     create(path)?.write_all(&text).with_context(|| format!("cannot write {}", path.display()))?;
     let part = if table.is_truncated { "the first 256 MiB of " } else { "" };
-    output::note(format_args!("wrote {part}{} rejected lines to {}", table.rows, path.display()));
+    output::note(format_args!("wrote {part}{} to {}", output::counted(table.rows, "rejected line"), path.display()));
     Ok(())
 }
 

@@ -45,7 +45,8 @@ enum ExemptCommand {
     ///
     /// The file needs a phone column and a date column: purchase_date, inquiry_date or
     /// consent_date. It can also use since and basis, and the other columns that `export` writes.
-    /// Columns such as name or email are ignored. Any other column or invalid line rejects the file.
+    /// Columns such as name or email are ignored. A column that might restrict calls needs a decision, and an invalid
+    /// line rejects the file.
     /// Importing a row again grants nothing twice, and a later date replaces an earlier one.
     ///
     ///   phone_number,purchase_date

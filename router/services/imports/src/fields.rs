@@ -144,7 +144,7 @@ impl FieldMapper {
             // Reference: Some request dates are invalid, ambiguous or in the future, so those opt-outs are dated today;
             // use YYYY-MM-DD.
             warnings.push(reason!("request_dates_invalid", count).warning(format!(
-                "{count} request dates are invalid, in the future, or ambiguous in day and month, so these opt-outs are \
+                "request dates that are invalid, in the future, or ambiguous in day and month: {count}; these opt-outs are \
                  dated today and keep the text in the custom field {UNPARSED_DATE_KEY}; use YYYY-MM-DD"
             )));
         }

@@ -475,8 +475,8 @@ impl ParsedImport {
         let skipped_note = (skipped_deletions > 0).then(|| {
             // Reference: Some deletions were skipped, because they are not newer than the active version.
             reason!("deletions_skipped", count = skipped_deletions).info(format!(
-                "{skipped_deletions} deletions were skipped because they are not newer than the active version; those \
-                 numbers are unchanged"
+                "deletions that were skipped because they are not newer than the active version: {skipped_deletions}; \
+                 those numbers are unchanged"
             ))
         });
         let confirmed: Vec<String> =
