@@ -108,14 +108,13 @@ fn indias_list_is_read_by_its_mapping_and_its_date() {
     assert!(matches!(sample("UNCONFIRMED_india_ncpr.csv"), Err(ListFileError::ChangeList { .. })));
 }
 
-/// Every sample is named in the table of the README.
 #[test]
 fn every_sample_is_described() {
-    let readme = String::from_utf8(content("README.md")).unwrap();
+    let page = String::from_utf8(content("../reference/lists.md")).unwrap();
     for entry in fs::read_dir(format!("{}/../../docs/samples", env!("CARGO_MANIFEST_DIR"))).unwrap() {
         let name = entry.unwrap().file_name().into_string().unwrap();
-        if !name.ends_with(".mapping.json") && !name.ends_with(".zip") && name != "README.md" {
-            assert!(readme.contains(&format!("`{name}`")), "{name}");
+        if !name.ends_with(".mapping.json") && !name.ends_with(".zip") {
+            assert!(page.contains(&format!("`{name}`")), "{name}");
         }
     }
 }
