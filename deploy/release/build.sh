@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds all files of a release, and prints their directory. docs/install.md lists them.
+# Builds all files of a release, and prints their directory. docs/reference/packages.md lists them.
 #
 #   OUT            the output directory, whose release files are replaced (default: artifacts in the target directory)
 #   ARCHITECTURES  default: "x86_64 aarch64". It must include this machine's, whose binary generates the man pages

@@ -213,7 +213,7 @@ fn load_settings(flags: &Flags) -> Result<(integrations::Addresses, Options)> {
         ("audit.keys_place", options.audit.keys_place.is_empty()),
         ("audit.key_file", options.audit.key_file == defaults.audit.key_file),
     ] {
-        ensure!(is_default, "dnc server manages `{setting}` itself; remove that setting (docs/server.md)");
+        ensure!(is_default, "dnc server manages `{setting}` itself; remove that setting (docs/reference/server.md)");
     }
     Ok((addresses, Options { is_behind_proxy: flags.behind_proxy, ..options }))
 }

@@ -14,7 +14,8 @@ const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 const INTRODUCTION: &str = "# Reasons
 
 Generated from the code by `make reference`. These are the values of an error's `reason`, and of `code` in diagnostics, findings and \
-cluster problems. [The API](../calling.md#reasons-and-diagnostics) explains where they appear. A parameter may be absent, and any error about a file may have `file`.
+cluster problems. [The API](api.md#reasons-and-diagnostics) explains where they appear. A parameter may be absent, \
+and any error about a file may have `file`.
 
 | code | parameters | description |
 | --- | --- | --- |

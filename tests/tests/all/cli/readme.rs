@@ -72,7 +72,7 @@ async fn example_printed_by_dnc_dev_works_in_any_dir() -> Result<()> {
 #[tokio::test]
 #[ignore = "needs network namespaces: make nightly"]
 async fn secured_multi_tenant_example_works() -> Result<()> {
-    let page = fs::read_to_string(repo_root().join("docs/tenants.md"))?;
+    let page = fs::read_to_string(repo_root().join("docs/reference/tenants.md"))?;
     let example = first_sh_block(&page).context("the page has no sh code block")?;
     let shell = Shell::new()?;
     let path = format!("{}:{}", shell.dir.path().join("bin").display(), std::env::var("PATH")?);

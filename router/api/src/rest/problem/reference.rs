@@ -14,7 +14,8 @@ const INTRODUCTION: &str = "# Error codes
 Generated from the code by `make reference`. **After any error, do not call the number.**
 
 A REST error is `application/problem+json` with one of these values in `code`. Over gRPC, the same error has the status shown, if any. Codes \
-are stable across releases; messages are not. [The API](../calling.md) explains when to retry. The [reason](reasons.md) is more specific.
+are stable across releases; messages are not. [The API](api.md#timeouts-and-retries) explains when to retry. \
+The [reason](reasons.md) is more specific.
 
 | code | HTTP status | gRPC status | meaning |
 | --- | --- | --- | --- |
