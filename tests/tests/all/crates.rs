@@ -83,7 +83,10 @@ fn is_used(crates: &BTreeSet<PathBuf>, name: &str, table: &str, subdirectory: &s
 fn every_required_crate_is_a_dependency_that_code_uses() -> Result<()> {
     let crates = shipped_directories()?;
     for name in REQUIRED {
-        ensure!(is_used(&crates, name, "dependencies", "src")?, "no product code uses {name}; see docs/contributing/adr/0032");
+        ensure!(
+            is_used(&crates, name, "dependencies", "src")?,
+            "no product code uses {name}; see docs/contributing/adr/0032"
+        );
     }
     ensure!(is_used(&crates, "criterion", "dev-dependencies", "benches")?, "no benchmark uses criterion");
     Ok(())
