@@ -234,7 +234,9 @@ impl InitArgs {
                 }
             )),
             is_move.then(|| "Point the server's host name at the routers.".into()),
-            Some(format!("Keep {out} secret, and off the cluster: no backup can be restored without its keys.")),
+            Some(format!(
+                "Keep the directory {out} secret, and off these machines: no backup can be restored without its keys."
+            )),
         ];
         let steps = (1..).zip(steps.into_iter().flatten()).map(|(number, step)| format!("\n{number}. {step}"));
         format!(
