@@ -1,10 +1,8 @@
 // Each page with something on it: accessible in light and dark, and no wider than a phone.
-// SCREENSHOTS is a directory for the images of docs/console.md. ALL_SCREENSHOTS is one for every page in every size and scheme.
 
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
-import { join } from 'node:path';
 
 import axe from 'axe-core';
 
@@ -12,20 +10,6 @@ import { choose, drop, fill, lookUp, press, rowOf, sees, verdictIs } from './sup
 import { day, until } from './support/cluster.js';
 import { suite } from './support/suite.js';
 
-const { SCREENSHOTS, ALL_SCREENSHOTS } = process.env;
-/** The images in the manual. */
-const MANUAL = [
-  'overview',
-  'start',
-  'check',
-  'scrub',
-  'in-use',
-  'lists',
-  'exemptions',
-  'hours',
-  'evidence',
-  'integrations',
-];
 const AREAS = '201 202 203 212 213 214 305 312 404 415 512 551 609 617 646 702 718 732 908 973'.split(' ');
 const numbers = (each, areas = AREAS) =>
   areas.flatMap((area) => Array.from({ length: each }, (_, at) => `${area}555${String(100 + at).padStart(4, '0')}`));
@@ -96,26 +80,14 @@ async function fillCluster(cluster) {
 
 const shared = suite(async () => {}, { backups: true });
 
-async function assertLooksRight(tab, picture) {
+async function assertLooksRight(tab) {
   await tab.locator('[aria-busy]').first().waitFor({ state: 'detached' });
   await tab.evaluate(axe.source);
-  const shoot = async (directory, name) => {
-    await tab.evaluate(() => [document.activeElement.blur(), scrollTo(0, 0)]);
-    await tab.mouse.move(0, 0);
-    await tab.screenshot({ path: join(directory, `${name}.png`), fullPage: true });
-  };
-  if (SCREENSHOTS && MANUAL.includes(picture)) await shoot(SCREENSHOTS, picture);
   const show = async (colorScheme, width) => {
     await tab.emulateMedia({ colorScheme });
     await tab.setViewportSize({ width, height: 860 });
     await tab.evaluate(() => new Promise((drawn) => requestAnimationFrame(() => requestAnimationFrame(drawn))));
   };
-  for (const width of ALL_SCREENSHOTS ? [1280, 375] : []) {
-    for (const colorScheme of ['light', 'dark']) {
-      await show(colorScheme, width);
-      await shoot(ALL_SCREENSHOTS, `${picture}-${width}-${colorScheme}`);
-    }
-  }
   for (const [colorScheme, width] of [
     ['light', 1280],
     ['dark', 320],
@@ -134,21 +106,20 @@ async function assertLooksRight(tab, picture) {
     all.filter((it) => it.scrollWidth > it.clientWidth).map((it) => it.ariaLabel),
   );
   assert.deepEqual(scrolling, [], 'no table hides columns on a phone');
-  if (SCREENSHOTS && picture === 'check') await shoot(SCREENSHOTS, 'phone');
 }
 
 /** The first pages are those of an empty cluster. */
 let filled;
-function looks(picture, hash, prepare, { isEmpty = false, ...expected } = {}) {
+function looks(name, hash, prepare, { isEmpty = false, ...expected } = {}) {
   const work = async (tab, cluster) => {
     if (!isEmpty) {
       await (filled ??= fillCluster(cluster));
       await tab.reload();
     }
     await prepare(tab, cluster);
-    await assertLooksRight(tab, picture);
+    await assertLooksRight(tab);
   };
-  shared.test(`${picture} is accessible, and fits a phone`, hash, work, expected);
+  shared.test(`${name} is accessible, and fits a phone`, hash, work, expected);
 }
 
 /** The router of dnc dev says UNKNOWN after a second, which a busy machine can take. */

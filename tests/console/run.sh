@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Lints and tests the console (docs/console.md).
+# Lints and tests the console (docs/contributing/console.md).
 #
 #   run.sh lint           types, eslint, formatting
 #   run.sh format         fixes the formatting
@@ -41,7 +41,7 @@ case ${1:-} in
         node --test --test-concurrency=1 --test-reporter=spec "$@"
         ;;
     screenshots)
-        SCREENSHOTS=$PWD/docs/console node --test --test-reporter=spec $here/looks.test.js
+        node --test --test-reporter=spec $here/screenshots.js
         if command -v pngquant >/dev/null; then pngquant --force --nofs --ext .png 64 docs/console/*.png; fi
         ;;
     types) node $here/support/write-api-types.js ;;

@@ -27,7 +27,7 @@ function executable() {
 }
 
 /** A browser's tab. Tests use it one after the other, for a new one takes longer than most of them. */
-export async function launch() {
+export async function launch({ zone = ZONE } = {}) {
   const browser = await chromium.launch({
     executablePath: executable(),
     args: [
@@ -40,7 +40,7 @@ export async function launch() {
       '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1',
     ],
   });
-  const context = await browser.newContext({ locale: 'en-US', timezoneId: ZONE, ignoreHTTPSErrors: true });
+  const context = await browser.newContext({ locale: 'en-US', timezoneId: zone, ignoreHTTPSErrors: true });
   context.setDefaultTimeout(PATIENCE_MS);
   if (FROM_SOURCE) await serveFromSource(context);
   await context.addInitScript(() => {
