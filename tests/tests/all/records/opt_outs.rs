@@ -141,14 +141,12 @@ async fn a_brand_column_does_not_limit_opt_outs_and_the_import_says_so() -> Resu
     cli.write("all.csv", "Phone,Brand\n3125559001,Harbor\n")?;
     cli.expect_output("suppress bulk-add all.csv --reason crm", "apply to all brands")?;
     cli.write("each.csv", "Phone,Brand\n3125559002,Harbor\n3125559003,Ridge\n")?;
-    cli.expect_output(
-        "suppress bulk-add each.csv --reason crm --brand Harbor --dry-run",
-        "other brands could still call",
-    )?;
     let output = cli.run("suppress bulk-add each.csv --reason crm --where Brand=Harbor --brand Harbor")?;
     ensure!(!output.contains("all brands"), "{output}");
     cli.check("3125559001 --brand Ridge", "listed")?;
     cli.check("3125559002 --brand Harbor", "listed")?;
+    cli.expect_output("suppress bulk-add each.csv --reason crm --brand Harbor", "another brand or none: 1")?;
     cli.check("3125559002 --brand Ridge", "clear")?;
+    cli.check("3125559003 --brand Ridge", "listed")?;
     cli.dev.stop().await
 }

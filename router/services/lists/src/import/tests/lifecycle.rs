@@ -54,7 +54,7 @@ async fn change_list_edits_numbers_and_updates_area_dates() {
         let again = v1::ImportHeader { list_date: list_date.into(), ..header.clone() };
         let again = run(&fake, again, &[("changes.txt", &changes)]).await.expect("changes applied");
         assert_eq!((again.added, again.dropped, again.unchanged, again.passed_over), (0, 0, 2, 2));
-        assert!(again.notes.iter().any(|note| note.contains("2 deletions")), "{:?}", again.notes);
+        assert!(again.notes.iter().any(|note| note.contains("active version: 2;")), "{:?}", again.notes);
         assert_eq!(coverage_date(&fake, "201"), today);
     }
     let other = v1::ImportHeader { covers: vec!["202".into()], ..header.clone() };
