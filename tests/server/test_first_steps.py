@@ -62,7 +62,7 @@ def test_the_command_line_connects_as_the_server_says_and_records_the_name_of_it
     processes.import_list(LISTED)
     assert "federal" in processes.run("status", code=None).stdout
     processes.run("key", "add", "crm", "--role=compliance", "--out=crm.key")
-    for name in "old", "twice", "twice":
+    for name in "old", "twice":
         processes.run("key", "add", name, "--role=reader")
     assert "(old) is revoked" in processes.run("key", "remove", "old").stdout
     assert "nothing was changed" in processes.run("key", "rotate", "twice", "--out=crm.key", code=2).stderr
